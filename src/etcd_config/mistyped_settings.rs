@@ -25,14 +25,11 @@ impl SettingMistake {
     /// Reports a variable that etcd does not know, and so ignores. A name without `ETCD_` is reported only if it spells
     /// a flag, because it may be meant for Go or a wrapper.
     pub(crate) fn in_name(key: &SettingName) -> Option<Self> {
-        let spelt = as_flag(key);
-        let spells_flag = (spelt.contains('-') || after_mistyped_prefix(key).is_some())
-            && SettingName::from_flag(&spelt).is_known();
-        if is_setting(key) || (key.flag().is_none() && !spells_flag) {
+        if !is_unknown_to_etcd(key) {
             return None;
         }
 
-        let remedy = match similar_setting(&spelt, |_| true) {
+        let remedy = match similar_setting(&as_flag(key), |_| true) {
             Some(meant) => format!("did you mean `{meant}`?"),
             None => "delete it, unless a wrapper or a later etcd reads it".to_owned(),
         };
@@ -86,16 +83,25 @@ impl SettingMistake {
 pub(crate) fn intended_setting(key: &SettingName) -> Option<SettingName> {
     let has_prefix =
         key.as_str().to_uppercase().starts_with("ETCD_") || after_mistyped_prefix(key).is_some();
-    if !has_prefix || READ_BY_WRAPPERS.contains(&key.as_str()) {
+    if !has_prefix || READ_BY_WRAPPERS.contains(&key.as_str()) || !is_unknown_to_etcd(key) {
         return None;
     }
 
-    SettingMistake::in_name(key)?;
     let spelt = as_flag(key);
     let meant = similar_setting(&spelt, |longer| longer.len() <= 2 * spelt.len())?;
     // Two typos turn one short word into another, such as `note` into `name`.
     let is_other_word = spelt.len() < 6 && damerau_levenshtein(&spelt, &as_flag(&meant)) > 1;
     (!is_other_word).then_some(meant)
+}
+
+/// Whether a variable seems meant for etcd, but is none of its settings.
+fn is_unknown_to_etcd(key: &SettingName) -> bool {
+    let spelt = as_flag(key);
+    let spells_flag = || {
+        (spelt.contains('-') || after_mistyped_prefix(key).is_some())
+            && SettingName::from_flag(&spelt).is_known()
+    };
+    !is_setting(key) && (key.flag().is_some() || spells_flag())
 }
 
 /// Spells a variable as a flag, without the dashes.
@@ -121,9 +127,13 @@ fn after_mistyped_prefix(key: &SettingName) -> Option<&str> {
 /// Returns the flag that has the words of `spelt` in any order, and this many `more`.
 fn with_same_words(spelt: &str, more: usize) -> Option<&'static str> {
     let words: BTreeSet<_> = spelt.split('-').collect();
+    if words.len() < 2 {
+        return None;
+    }
+
     let fits = |flag: &&str| {
         let own: BTreeSet<_> = flag.split('-').collect();
-        words.len() > 1 && own.len() == words.len() + more && own.is_superset(&words)
+        own.len() == words.len() + more && own.is_superset(&words)
     };
     flag_types::names().filter(fits).min_by_key(|flag| damerau_levenshtein(spelt, flag))
 }

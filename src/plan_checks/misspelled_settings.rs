@@ -19,15 +19,16 @@ pub(crate) fn refusals(plan: &Plan, evidence: &Evidence) -> Vec<Finding> {
         return Vec::new();
     }
 
-    let mut misspelled = BTreeMap::new();
+    let (mut intended, mut misspelled) = (BTreeMap::new(), BTreeMap::new());
     for step in plan.steps.iter().filter(|step| step.op().applies_settings()) {
         let Some(entry) = plan.topology.member(&step.action.member) else { continue };
         for (key, value) in variables(entry) {
             if !value.is_empty()
-                && let Some(meant) = intended_setting(&key)
+                && let Some(meant) =
+                    intended.entry(key.clone()).or_insert_with(|| intended_setting(&key))
                 && is_new(&key, step.member_id, plan, evidence)
             {
-                misspelled.insert(key, meant);
+                misspelled.insert(key, meant.clone());
             }
         }
     }
@@ -49,7 +50,7 @@ fn is_new(key: &SettingName, started: Option<MemberId>, plan: &Plan, evidence: &
 
     let lacks_it = |member: &LiveMember| {
         let entry = plan.topology.member(&plan.name(member));
-        entry.is_some_and(|entry| variables(entry).contains_key(key))
+        entry.is_some_and(|entry| entry.host.env.contains_key(key.as_str()))
             && has_variable(member.id, key, evidence) == Some(false)
     };
     plan.base.members.iter().any(lacks_it)
