@@ -5,6 +5,8 @@
 //! (etcd issue 9173). So a [`Url`] that will be sent has passed [`Url::parse`],
 //! which applies the rules of `client/pkg/types/urls.go`.
 
+mod set;
+
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
 use std::fmt;
@@ -17,6 +19,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::base::text::without_userinfo;
+
+pub(crate) use set::UrlSet;
 
 const USER: &str = "the user belongs in `--user` or `connect.user`";
 
@@ -128,8 +132,12 @@ impl Url {
 
     /// Whether both URLs have the same host and port, whatever the scheme.
     pub fn is_at(&self, other: &Self) -> bool {
-        let [mine, theirs] = [self, other].map(|url| url.place.split("://").last());
-        mine == theirs
+        self.address() == other.address()
+    }
+
+    /// Returns `host:port` in canonical form, for comparison.
+    pub(crate) fn address(&self) -> &str {
+        self.place.rsplit_once("://").map_or(&self.place, |(_, address)| address)
     }
 
     /// Whether the host is a wildcard address such as `0.0.0.0`, which identifies no machine.
@@ -148,6 +156,12 @@ impl Url {
     /// Whether the host is localhost, which etcd advertises by default.
     pub fn is_localhost(&self) -> bool {
         is_localhost(&self.canonical_host())
+    }
+
+    /// Whether the host is localhost or any other loopback address.
+    pub(crate) fn is_loopback(&self) -> bool {
+        self.is_localhost()
+            || self.canonical_host().parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback())
     }
 
     /// Whether the host is a name that etcd cannot listen on, which is any name but `localhost`.
@@ -275,8 +289,10 @@ pub struct Urls(Arc<[Url]>);
 
 impl PartialEq for Urls {
     fn eq(&self, other: &Self) -> bool {
-        let is_in = |urls: &Self, others: &Self| urls.iter().all(|url| others.contains(url));
-        is_in(self, other) && is_in(other, self)
+        // The first two checks settle nearly every comparison without an allocation.
+        self.0 == other.0
+            || (self.first().is_some_and(|url| other.contains(url))
+                && self.to_set() == other.to_set())
     }
 }
 
@@ -284,7 +300,7 @@ impl Eq for Urls {}
 
 impl Hash for Urls {
     fn hash<H: Hasher>(&self, state: &mut H) {
-        self.iter().collect::<BTreeSet<_>>().hash(state);
+        self.to_set().hash(state);
     }
 }
 
@@ -323,6 +339,11 @@ impl Urls {
         })
     }
 
+    /// Returns the distinct URLs, for repeated lookups.
+    pub(crate) fn to_set(&self) -> BTreeSet<&Url> {
+        self.iter().collect()
+    }
+
     /// Returns the host of the first URL; empty if there is none.
     pub fn first_host(&self) -> &str {
         self.first().map_or("", Url::host)
@@ -330,13 +351,21 @@ impl Urls {
 
     /// Whether both sets have a host and port in common, whatever the scheme.
     pub fn shares_any(&self, other: &Self) -> bool {
-        self.iter().any(|mine| other.iter().any(|theirs| mine.is_at(theirs)))
+        self.shares(other, Url::address)
     }
 
     /// Whether some host of `self` is also a host of `other`.
     pub fn shares_host(&self, other: &Self) -> bool {
-        self.iter()
-            .any(|mine| other.iter().any(|theirs| mine.canonical_host() == theirs.canonical_host()))
+        self.shares(other, Url::canonical_host)
+    }
+
+    fn shares<'u, P: Ord>(&'u self, other: &'u Self, part: impl Fn(&'u Url) -> P) -> bool {
+        if let [only] = &**self {
+            let mine = part(only);
+            return other.iter().any(|theirs| part(theirs) == mine);
+        }
+        let mine: BTreeSet<_> = self.iter().map(&part).collect();
+        other.iter().any(|theirs| mine.contains(&part(theirs)))
     }
 
     /// Whether these are all loopback URLs, which a member at `others` cannot reach because it is on another machine.
@@ -344,12 +373,15 @@ impl Urls {
     /// A host name in `others` counts as remote only if these URLs are all localhost: members that share a machine may
     /// each have their own loopback address, and a host name for it.
     pub fn is_hidden_from(&self, others: &Self) -> bool {
-        let address = |url: &Url| url.canonical_host().parse::<IpAddr>().ok();
-        let is_near =
-            |url: &Url| url.is_localhost() || address(url).is_some_and(|ip| ip.is_loopback());
-        let is_default = self.iter().all(Url::is_localhost);
-        let is_far = |url: &Url| !is_near(url) && (is_default || address(url).is_some());
-        self.iter().all(is_near) && others.iter().any(is_far)
+        if self.iter().all(Url::is_localhost) {
+            return !others.iter().all(Url::is_loopback);
+        }
+        self.iter().all(Url::is_loopback) && others.has_remote_address()
+    }
+
+    /// Whether one of the URLs has an IP address that is not a loopback address.
+    pub(crate) fn has_remote_address(&self) -> bool {
+        self.iter().any(|url| !url.is_loopback() && url.canonical_host().parse::<IpAddr>().is_ok())
     }
 
     /// Returns the client URLs that several members share, which belong to a service in front of them.
@@ -357,7 +389,7 @@ impl Urls {
     /// If a member has no URL of its own, that is treated as a copy-and-paste mistake, and its URLs are excluded.
     pub fn services<'a>(members: impl Iterator<Item = &'a Self> + Clone) -> BTreeSet<Url> {
         let mut seen = BTreeSet::new();
-        let all = members.clone().flat_map(|urls| urls.iter().collect::<BTreeSet<_>>());
+        let all = members.clone().flat_map(Self::to_set);
         let mut shared: BTreeSet<Url> = all.filter(|url| !seen.insert(*url)).cloned().collect();
 
         let has_none = |urls: &&Self| urls.iter().all(|url| shared.contains(url));

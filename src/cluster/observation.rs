@@ -321,7 +321,7 @@ impl Observation {
 
     /// Returns the URLs' host names and resolved addresses, except localhost and resolved addresses that identify no
     /// single machine.
-    fn hosts<'u>(&self, urls: impl IntoIterator<Item = &'u Url>) -> BTreeSet<String> {
+    pub(crate) fn hosts<'u>(&self, urls: impl IntoIterator<Item = &'u Url>) -> BTreeSet<String> {
         let found = |url: &Url| self.addresses.get(&url.canonical_host()).into_iter().flatten();
         // An address at which members share a port is a load balancer or a wildcard DNS answer.
         let is_shared = |address: &String| {

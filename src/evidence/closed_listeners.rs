@@ -1,7 +1,6 @@
 //! Which of a member's listeners a start closes.
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
 
 use crate::base::url::{Url, Urls};
 use crate::etcd_config::SettingName;
@@ -31,9 +30,5 @@ pub(crate) fn lists_of(entry: &MemberSpec) -> BTreeMap<SettingName, Urls> {
 /// Whether a list leaves out a listener that it would have to name. Loopback addresses and Unix sockets need no
 /// mention, because only the member's own host can reach them.
 pub(crate) fn is_left_out(list: &Urls, listener: &Url) -> bool {
-    let address = listener.canonical_host().parse::<IpAddr>();
-    let is_local = listener.is_socket()
-        || listener.is_localhost()
-        || address.is_ok_and(|address| address.is_loopback());
-    !is_local && !list.contains(listener)
+    !listener.is_socket() && !listener.is_loopback() && !list.contains(listener)
 }

@@ -40,8 +40,9 @@ pub(crate) fn has_default_identity(member: &LiveMember) -> bool {
 /// Whether a topology entry matches a member by name or URL. The defaults that every unconfigured etcd shares do not
 /// count, except the name `default` if no client URLs can be compared.
 pub(crate) fn is_described_by(member: &LiveMember, entry: &MemberSpec) -> bool {
-    let shares_real_url =
-        |own: &Urls, other: &Urls| own.iter().any(|url| !url.is_localhost() && other.contains(url));
+    let shares_real_url = |own: &Urls, other: &Urls| {
+        own.to_set().intersection(&other.to_set()).any(|url| !url.is_localhost())
+    };
 
     // etcd calls itself `default` unless it is given a name, so for that name the client URLs decide.
     let has_real_url = |urls: &Urls| urls.iter().any(|url| !url.is_localhost());

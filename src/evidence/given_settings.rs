@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::base::url::{Url, Urls};
+use crate::base::url::{Url, UrlSet, Urls};
 use crate::cluster::member::MemberId;
 use crate::etcd_config::{SettingName, SettingValues};
 use crate::evidence::closed_listeners::{ClosedListeners, lists_of};
-use crate::evidence::hosts::{covers, listeners_of, variables};
+use crate::evidence::hosts::{listeners_of, variables};
 use crate::evidence::recorded_secrets::{self, RecordedSecret, Redact, without_digest};
 use crate::evidence::secret_values::{self, OTHER, WITHHELD, is_secret};
 use crate::topology::{MemberSpec, identity};
@@ -125,9 +125,8 @@ impl GivenSettings {
         let sides = listeners_of(entry);
         let dropped = sides.iter().flat_map(|(key, _)| self.dropped(Some(id), key, entry).to_vec());
 
-        let is_needed = |wildcard: &Url| {
-            sides.iter().flat_map(|(_, listed)| *listed).any(|url| covers(wildcard, url))
-        };
+        let listed = UrlSet::new(sides.iter().flat_map(|(_, listed)| *listed));
+        let is_needed = |wildcard: &Url| listed.has_one_covered_by(wildcard);
         let with_wildcards = |url: Url| {
             let wildcards = ["0.0.0.0", "::"].map(|all| url.on_host(all));
             [url].into_iter().chain(wildcards.into_iter().filter(|it| !is_needed(it)))
@@ -145,8 +144,9 @@ impl GivenSettings {
     fn dropped(&self, id: Option<MemberId>, key: &SettingName, entry: &MemberSpec) -> Urls {
         let recorded = id.and_then(|id| self.get(id, key));
         let recorded = Urls::from_setting(recorded.unwrap_or_default());
-        let is_listed = |url| listeners_of(entry).iter().any(|(_, listed)| listed.contains(url));
-        recorded.iter().filter(|url| !is_listed(url)).cloned().collect()
+        let listed: BTreeSet<_> =
+            listeners_of(entry).into_iter().flat_map(|(_, urls)| urls).collect();
+        recorded.iter().filter(|url| !listed.contains(url)).cloned().collect()
     }
 
     /// Reconstructs the listeners that an interrupted start left unknown.

@@ -8,7 +8,7 @@ mod move_or_replace;
 pub(crate) mod pair;
 
 use std::borrow::Cow;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -191,12 +191,21 @@ fn place_is_taken(change: &Change, topology: &Topology, live: &Observation) -> O
     let urls_in_cluster = live.members.iter().flat_map(|member| &member.peer_urls);
     let urls_in_file = others.flat_map(|entry| &entry.peer_urls);
 
+    let places = |url: &Url| {
+        let port = url.port();
+        live.hosts([url]).into_iter().map(move |host| (host, port))
+    };
+    let mut new_by_place = BTreeMap::<_, Vec<_>>::new();
+    for (index, url) in wanted.peer_urls.iter().enumerate() {
+        for place in places(url) {
+            new_by_place.entry(place).or_default().push((index, url));
+        }
+    }
+
     let (new, taken) = urls_in_cluster.chain(urls_in_file).find_map(|taken| {
-        let is_alias = |new: &&Url| {
-            let is_one_host = live.compare_hosts([*new], [taken]) == Machine::Same;
-            is_one_host && new.port() == taken.port() && !new.is_at(taken)
-        };
-        Some((wanted.peer_urls.iter().find(is_alias)?, taken))
+        let there = places(taken).filter_map(|place| new_by_place.get(&place)).flatten();
+        let (_, alias) = there.filter(|(_, new)| !new.is_at(taken)).min()?;
+        Some((*alias, taken))
     })?;
 
     let message = format!(

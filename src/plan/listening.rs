@@ -4,7 +4,7 @@
 //! `diagnosis/outage/dead_end.rs` finds out.
 
 use crate::base::finding::{Code, Finding};
-use crate::base::url::{Url, Urls};
+use crate::base::url::{Url, UrlSet, Urls};
 use crate::cluster::observation::LiveMember;
 use crate::etcd_config::SettingName;
 use crate::plan::Plan;
@@ -108,10 +108,10 @@ impl Listening {
                     || (!listener.is_localhost() && is_indirect))
         };
 
-        let there: Vec<_> = listeners.iter().filter(is_there).collect();
-        if there.is_empty() {
+        let mut there = listeners.iter().filter(is_there).peekable();
+        if there.peek().is_none() {
             Self::Nothing
-        } else if there.iter().any(|listener| listener.scheme() == url.scheme()) {
+        } else if there.any(|listener| listener.scheme() == url.scheme()) {
             Self::Serves
         } else {
             Self::OtherScheme
@@ -134,11 +134,16 @@ pub(crate) fn warnings(plan: &Plan) -> Vec<Finding> {
             let listeners = traffic.listeners_in_file(entry);
             let keeps_listeners = plan.settings_base().is_some()
                 && changes.iter().all(|change| change.key != traffic.setting());
+            let unchanged =
+                live.filter(|_| keeps_listeners).map(|live| traffic.advertised_by(live));
+            let unchanged = unchanged.map(Urls::to_set).unwrap_or_default();
+            let open = UrlSet::new(listeners);
+            let is_served = |url: &Url| {
+                open.covers(url)
+                    || Listening::at(url, listeners, driver.runs_locally) == Listening::Serves
+            };
             for url in &traffic.own_urls(entry, &plan.topology) {
-                let is_unchanged = keeps_listeners
-                    && live.is_some_and(|live| traffic.advertised_by(live).contains(url));
-                let listening = Listening::at(url, listeners, driver.runs_locally);
-                if !is_unchanged && !listeners.is_empty() && listening != Listening::Serves {
+                if !unchanged.contains(url) && !listeners.is_empty() && !is_served(url) {
                     warnings.push(traffic.warning(entry, url, listeners));
                 }
             }

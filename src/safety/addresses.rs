@@ -1,5 +1,7 @@
 //! Peer URLs must be valid, and reachable by the other members.
 
+use std::collections::BTreeMap;
+
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag, HintTask};
 use crate::base::url::{Url, Urls};
@@ -27,23 +29,20 @@ pub(super) fn peer_urls_are_valid(case: &RuleContext<'_>) -> Option<Finding> {
 
 /// Refuses a peer URL that another member has. etcd would answer `Peer URLs already exists`.
 pub(super) fn peer_urls_are_free(case: &RuleContext<'_>) -> Option<Finding> {
-    for url in new_peer_urls(case)? {
-        for (owner, other) in case.other_members() {
-            if other.peer_urls.iter().any(|taken| taken.is_at(url)) {
-                return Code::PeerUrlInUse
-                    .refusal(format!("the peer URL `{url}` belongs to {owner}"))
-                    .help(
-                        HintTask::RemoveEntry
-                            .say(format!(
-                                "give {owner} another peer URL first, or take it out of the file"
-                            ))
-                            .about([owner]),
-                    )
-                    .into();
-            }
+    let new = new_peer_urls(case)?;
+    let mut owners = BTreeMap::new();
+    for (owner, other) in case.other_members() {
+        for taken in &other.peer_urls {
+            owners.entry(taken.address()).or_insert(owner);
         }
     }
-    None
+
+    let (url, owner) = new.iter().find_map(|url| Some((url, *owners.get(url.address())?)))?;
+    let help = format!("give {owner} another peer URL first, or take it out of the file");
+    Code::PeerUrlInUse
+        .refusal(format!("the peer URL `{url}` belongs to {owner}"))
+        .help(HintTask::RemoveEntry.say(help).about([owner]))
+        .into()
 }
 
 /// Refuses peer URLs that members on other machines cannot reach. etcd advertises `localhost` by default, which only

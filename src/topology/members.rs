@@ -181,7 +181,8 @@ impl MemberSpec {
             ("ETCD_LISTEN_CLIENT_URLS", &self.host.listen_client_urls, &self.client_urls),
         ];
         sides.into_iter().filter_map(|(setting, listeners, advertised)| {
-            let is_default = |url: &Url| advertised.iter().any(|own| listen_url(own) == *url);
+            let defaults: BTreeSet<_> = advertised.iter().map(listen_url).collect();
+            let is_default = |url: &Url| defaults.contains(url);
             let is_listed = self.host.listed_defaults.contains(setting);
             (is_listed || !listeners.iter().all(is_default)).then_some((setting, listeners))
         })

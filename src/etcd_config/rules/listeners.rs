@@ -1,5 +1,7 @@
 //! Finds listeners that etcd cannot open. It opens them after validating its settings, so a trial start misses these.
 
+use std::collections::BTreeMap;
+
 use super::SettingEffect::{Exits, Risky};
 use super::{MemberSettings, SettingProblem};
 use crate::base::url::Url;
@@ -15,16 +17,26 @@ const CERTIFICATE: &str = "ETCD_CERT_FILE";
 struct ListenUrl {
     setting: &'static str,
     url: Url,
+    /// How many listeners etcd opens before this one.
+    position: usize,
 }
+
+/// The listeners on one port, by address. A wildcard has `None`: in Go, either wildcard covers both IPv4 and IPv6.
+#[derive(Default)]
+struct PortListeners(BTreeMap<Option<String>, Vec<ListenUrl>>);
 
 pub(super) fn problems(settings: &MemberSettings) -> Vec<SettingProblem> {
     let mut problems = Vec::new();
-    let mut bound = Vec::new();
+    let mut ports = BTreeMap::<_, PortListeners>::new();
+    let mut position = 0;
     for setting in [PEERS, CLIENTS, HTTP, METRICS] {
         for url in settings.list(setting).iter().filter_map(|url| Url::parse(url.trim()).ok()) {
-            let listener = ListenUrl { setting, url };
-            problems.extend(bound.iter().find_map(|other| port_clash(settings, other, &listener)));
-            bound.push(listener);
+            let bound = ports.entry(url.port()).or_default();
+            let listener = ListenUrl { setting, url, position };
+            let mut earlier = bound.overlapping(&listener.url).into_iter();
+            problems.extend(earlier.find_map(|other| port_clash(settings, other, &listener)));
+            bound.add(listener);
+            position += 1;
         }
     }
 
@@ -37,12 +49,36 @@ pub(super) fn has_https(settings: &MemberSettings, name: &str) -> bool {
     settings.get(name).is_some_and(|urls| urls.contains("https://"))
 }
 
+impl PortListeners {
+    /// Returns the listeners whose address overlaps that of `url`, in the order in which etcd opens them.
+    fn overlapping(&self, url: &Url) -> Vec<&ListenUrl> {
+        let mut listeners: Vec<_> = match bound_address(url) {
+            None => self.0.values().flatten().collect(),
+            address => [None, address].iter().filter_map(|it| self.0.get(it)).flatten().collect(),
+        };
+        listeners.sort_by_key(|listener| listener.position);
+        listeners
+    }
+
+    /// Adds a listener, unless it repeats an earlier one.
+    fn add(&mut self, listener: ListenUrl) {
+        let known = self.0.entry(bound_address(&listener.url)).or_default();
+        let is_repeat = |other: &ListenUrl| {
+            other.setting == listener.setting && other.url.as_str() == listener.url.as_str()
+        };
+        if !known.iter().any(is_repeat) {
+            known.push(listener);
+        }
+    }
+}
+
+/// Judges two listeners whose addresses and ports overlap.
 fn port_clash(
     settings: &MemberSettings,
     first: &ListenUrl,
     second: &ListenUrl,
 ) -> Option<SettingProblem> {
-    let port = shared_port(&first.url, &second.url)?;
+    let port = second.url.port()?;
     let is_same_address = first.url.authority() == second.url.authority();
     let is_same_setting = first.setting == second.setting;
     let reuses_ports = settings.is_on(REUSE_PORT);
@@ -77,17 +113,12 @@ fn port_clash(
     Some(SettingProblem::new(Exits, problem, remedy).assuming_defaults(settings, &[REUSE_PORT]))
 }
 
-/// Returns the port that both URLs would bind, if they overlap. In Go, either wildcard covers both IPv4 and IPv6.
-fn shared_port(first: &Url, second: &Url) -> Option<u16> {
-    let address = |url: &Url| match url.host() {
-        "localhost" => "127.0.0.1".to_owned(),
-        _ => url.canonical_host(),
-    };
-    let overlap = first.is_wildcard() || second.is_wildcard() || address(first) == address(second);
-    if !overlap || first.is_socket() || second.is_socket() {
-        return None;
+/// Returns the address that a URL binds, or `None` for a wildcard.
+fn bound_address(url: &Url) -> Option<String> {
+    match url.host() {
+        "localhost" => Some("127.0.0.1".to_owned()),
+        _ => (!url.is_wildcard()).then(|| url.canonical_host()),
     }
-    first.port().filter(|port| *port != 0 && second.port() == Some(*port))
 }
 
 /// Checks that an HTTP or metrics listener with an https URL has a certificate. It shares the certificate for client

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use crate::base::url::{Url, Urls};
+use crate::base::url::{Url, UrlSet, Urls};
 use crate::etcd_config::{SettingName, SettingValues, StoredSettings};
 use crate::evidence::closed_listeners::ClosedListeners;
 use crate::evidence::hosts::HostFacts;
@@ -50,7 +50,8 @@ impl MemberDrift {
         for (key, listeners) in listeners_of(entry) {
             let is_own = entry.own_listeners().any(|(own, _)| own == key.as_str());
             let serves = |present: &Urls| {
-                listeners.iter().all(|url| present.iter().any(|it| covers(it, url)))
+                let present = UrlSet::new(present);
+                listeners.iter().all(|url| present.covers(url))
             };
             // The default listeners are only a guess, unless the process has them.
             let is_needed = is_own

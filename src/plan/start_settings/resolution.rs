@@ -254,8 +254,7 @@ impl SettingsEvidence<'_> {
 
 /// Returns those of the `urls` that the host's `original` list lacks.
 fn added_urls(urls: &Urls, original: &str) -> Urls {
-    let own = Urls::from_setting(original);
-    urls.iter().filter(|url| !own.contains(url)).cloned().collect()
+    urls.without(&Urls::from_setting(original).iter().cloned().collect())
 }
 
 #[cfg(test)]

@@ -1,10 +1,9 @@
 //! An explicit list of listeners is the whole list: a new or edited one closes the other listeners.
 
-use crate::base::url::{Url, Urls};
+use crate::base::url::{Url, UrlSet, Urls};
 use crate::cluster::observation::LiveMember;
 use crate::etcd_config::{SettingName, SettingValues};
 use crate::evidence::closed_listeners::{is_left_out, lists_of};
-use crate::evidence::hosts::covers;
 use crate::evidence::settings_record::{SettingsBase, SettingsRecord};
 use crate::plan::Plan;
 use crate::plan::listening::Traffic;
@@ -50,6 +49,7 @@ pub(super) fn complete_record(plan: &Plan, base: &SettingsBase, record: &mut Set
 
 /// Returns the `open` listeners that accept connections which the `list` does not.
 pub(crate) fn unlisted(list: &Urls, open: &Urls) -> Urls {
-    let is_beyond = |url: &&Url| is_left_out(list, url) && !list.iter().any(|it| covers(it, url));
+    let listed = UrlSet::new(list);
+    let is_beyond = |url: &&Url| !listed.covers(url) && is_left_out(list, url);
     open.iter().filter(is_beyond).cloned().collect()
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use strum::{EnumIter, IntoEnumIterator as _};
 
-use crate::base::url::{Url, Urls};
+use crate::base::url::{Url, UrlSet, Urls};
 use crate::cluster::observation::LiveMember;
 use crate::etcd_config::{SettingName, SettingValues};
 use crate::evidence::closed_listeners::lists_of;
@@ -273,10 +273,9 @@ impl<'a> Exposure<'a> {
         settings.extend((traffic == Traffic::Client).then_some(HTTP_LISTENERS));
 
         // Members that share a machine may have loopback addresses as their only ones.
+        let has_remote_address = advertised.has_remote_address();
         let is_private = |url: &Url| {
-            url.is_socket()
-                || url.is_localhost()
-                || Urls::from_iter([url.clone()]).is_hidden_from(advertised)
+            url.is_socket() || url.is_localhost() || (has_remote_address && url.is_loopback())
         };
         let mut listeners = Vec::new();
         for setting in settings {
@@ -295,25 +294,28 @@ impl<'a> Exposure<'a> {
         self.listeners.iter().filter(|(_, url)| !url.is_https())
     }
 
-    fn advertises_port_of(&self, listener: &Url) -> bool {
-        self.advertised.iter().any(|url| url.port() == listener.port())
+    fn advertised_ports(&self) -> BTreeSet<Option<u16>> {
+        self.advertised.iter().map(Url::port).collect()
     }
 
     /// Returns the listeners without TLS that `old` neither has, nor gives up an equal one for.
     fn plain_listeners_beyond(&self, old: &Exposure<'_>) -> Vec<(SettingName, Url)> {
         let mut open: Vec<_> = old.plain_listeners().map(|(_, url)| url.clone()).collect();
+        let mut ports: BTreeSet<_> = open.iter().map(Url::port).collect();
         // The member list outranks the settings, which may be why the member is down. It does not show the address.
         for url in old.advertised.iter().filter(|url| !url.is_https() && !url.is_localhost()) {
-            if open.iter().all(|it| it.port() != url.port()) {
+            if ports.insert(url.port()) {
                 open.push(url.on_host("0.0.0.0"));
             }
         }
 
-        let is_kept = |url: &Url| self.plain_listeners().any(|(_, new)| covers(url, new));
-        let mut closed: Vec<_> = open.iter().filter(|url| !is_kept(url)).collect();
+        let new = UrlSet::new(self.plain_listeners().map(|(_, url)| url));
+        let mut closed: Vec<_> = open.iter().filter(|url| !new.has_one_covered_by(url)).collect();
+        let (open, old_ports, new_ports) =
+            (UrlSet::new(&open), old.advertised_ports(), self.advertised_ports());
         let mut beyond = Vec::new();
         for (setting, url) in self.plain_listeners() {
-            if open.iter().any(|it| covers(it, url)) {
+            if open.covers(url) {
                 continue;
             }
 
@@ -321,7 +323,7 @@ impl<'a> Exposure<'a> {
             let gives_way = |earlier: &&Url| {
                 (earlier.is_wildcard() || !url.is_wildcard())
                     && (earlier.port() == url.port()
-                        || (old.advertises_port_of(earlier) && self.advertises_port_of(url)))
+                        || (new_ports.contains(&url.port()) && old_ports.contains(&earlier.port())))
             };
             match closed.iter().position(gives_way) {
                 Some(index) => _ = closed.remove(index),
