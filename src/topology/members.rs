@@ -146,15 +146,20 @@ impl MemberSpec {
     /// Whether this member cannot start until `other` is gone: they share an address or a directory.
     pub fn needs_place_of(&self, other: &LiveMember, topology: &Topology) -> bool {
         // An etcd that starts on a copy of a member's data publishes its own client URLs for that member.
-        let serves_elsewhere = topology.members.iter().any(|entry| {
-            entry.peer_urls == other.peer_urls
-                && other.endpoint.iter().any(|url| entry.client_urls.contains(url))
-                && !entry.client_urls.shares_host(&other.client_urls)
-        });
+        let serves_elsewhere = || {
+            topology.members.iter().any(|entry| {
+                entry.peer_urls == other.peer_urls
+                    && other.endpoint.iter().any(|url| entry.client_urls.contains(url))
+                    && !entry.client_urls.shares_host(&other.client_urls)
+            })
+        };
+        let shares_own_url =
+            || self.client_urls.without(&topology.services()).shares_any(&other.client_urls);
 
-        let clients = self.client_urls.without(&topology.services());
+        // This runs for every pair of members, so the other members are searched only if two URLs meet.
+        let shares_url = self.client_urls.shares_any(&other.client_urls);
         self.peer_urls.shares_any(&other.peer_urls)
-            || (clients.shares_any(&other.client_urls) && !serves_elsewhere)
+            || (shares_url && shares_own_url() && !serves_elsewhere())
             || self.needs_directory_of(other, topology)
     }
 
