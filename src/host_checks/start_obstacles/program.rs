@@ -134,9 +134,11 @@ fn is_only_in_file(start: &StartContext<'_>, key: &SettingName) -> bool {
 pub(super) fn has_no_removed_settings(start: &StartContext<'_>) -> Vec<Finding> {
     let owner = format!("`{}`: {}", start.host(), start.job.member);
     let runs = start.job.live.as_ref().and_then(|live| live.version);
-    let findings = start.values.keys().filter_map(|key| {
+    let Some(version) = next_version(start) else { return Vec::new() };
+    let findings = start.values.iter().filter_map(|(key, value)| {
+        let removed = UnsupportedSetting::find(key, value, version)?;
         let env = start.topology.member(&start.job.member).map(|entry| &entry.host.env);
-        env.into_iter().fold(removed(start, key)?, UnsupportedSetting::given).finding(
+        env.into_iter().fold(removed, UnsupportedSetting::given).finding(
             &owner,
             use_of(start, key)?,
             runs,
