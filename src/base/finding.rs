@@ -6,7 +6,7 @@
 pub(crate) mod code;
 
 use std::borrow::Cow;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::ops::Range;
 use std::sync::Arc;
@@ -73,6 +73,10 @@ pub struct Location {
     #[serde(skip)]
     pub bytes: Range<usize>,
 }
+
+/// A set of findings, indexed by their messages and the files that they point into.
+#[derive(Debug, Default)]
+pub(crate) struct FindingSet(BTreeMap<(Text, Option<Arc<str>>), Vec<Finding>>);
 
 /// Returns the findings as `Ok` if all of them are warnings, and as `Err` otherwise.
 pub fn permit(findings: Vec<Finding>) -> Result<Vec<Finding>, Vec<Finding>> {
@@ -211,6 +215,25 @@ impl Code {
     /// Creates a `doctor` finding that needs action. It has the severity of an error, but the code of a warning.
     pub(crate) fn problem(self, message: impl Into<Text>) -> Finding {
         Finding::error(self.as_str(), message)
+    }
+}
+
+impl FindingSet {
+    pub(crate) fn contains(&self, finding: &Finding) -> bool {
+        self.0.get(&Self::key(finding)).is_some_and(|similar| similar.contains(finding))
+    }
+
+    /// Adds a finding, and returns whether it is new.
+    pub(crate) fn insert(&mut self, finding: &Finding) -> bool {
+        let is_new = !self.contains(finding);
+        if is_new {
+            self.0.entry(Self::key(finding)).or_default().push(finding.clone());
+        }
+        is_new
+    }
+
+    fn key(finding: &Finding) -> (Text, Option<Arc<str>>) {
+        (finding.message.clone(), finding.at.first().map(|at| Arc::clone(&at.file)))
     }
 }
 

@@ -1,10 +1,8 @@
 //! `etcdplan validate`: reports every problem in topology files, with its location.
 
-use std::collections::HashSet;
-
 use serde_json::json;
 
-use crate::base::finding::{Code, Finding};
+use crate::base::finding::{Code, Finding, FindingSet};
 use crate::base::text::Text;
 use crate::cli::Exit;
 use crate::cli::args::{ValidateArgs, ValidateFormat};
@@ -23,7 +21,7 @@ pub(super) fn run(args: &ValidateArgs, console: Console) -> Result<Exit, Vec<Fin
         console.report(&all);
     }
 
-    let mut reported = HashSet::new();
+    let mut reported = FindingSet::default();
     for read in &fleet.files {
         let file = Text::from(read.path.display());
         let (mut verdict, mut findings) = match &read.contents {
@@ -48,7 +46,9 @@ pub(super) fn run(args: &ValidateArgs, console: Console) -> Result<Exit, Vec<Fin
 
         // Every file that extends a shared file has the findings of that file.
         findings.retain(|finding| finding.at.is_empty() || !reported.contains(finding));
-        reported.extend(findings.iter().cloned());
+        for finding in findings.iter().filter(|finding| !finding.at.is_empty()) {
+            reported.insert(finding);
+        }
         match args.format {
             ValidateFormat::Text => {
                 console.report(&findings);

@@ -1,10 +1,9 @@
 //! Prints a finding once if it is the same for several members or hosts. JSON keeps each one, and so does a
 //! plan as text with `-v`.
 
-use std::collections::HashSet;
 use std::net::IpAddr;
 
-use crate::base::finding::{Finding, Severity};
+use crate::base::finding::{Finding, FindingSet, Severity};
 use crate::base::text::Text;
 use crate::report::code;
 
@@ -16,8 +15,8 @@ struct NameSubstitution<'f> {
 /// Merges findings that are equal, or differ only in a name. The first one is kept, and lists the other names.
 pub(crate) fn without_repeats(findings: &[Finding]) -> Vec<Finding> {
     let mut kept: Vec<(&Finding, Vec<NameSubstitution<'_>>)> = Vec::new();
-    let mut seen = HashSet::new();
-    for finding in findings.iter().filter(|finding| seen.insert(*finding)) {
+    let mut seen = FindingSet::default();
+    for finding in findings.iter().filter(|finding| seen.insert(finding)) {
         let earlier = kept.iter_mut().find_map(|(first, repeats)| {
             let renaming = renaming(first, finding)?;
             repeats
