@@ -5,6 +5,8 @@
 //! RTT_MS="0 150" ROUNDS=3 cargo bench --bench everyday  # with these round-trip times to the hosts
 //! MIN_HEALTHY_TIME=10s cargo bench --bench everyday     # with the default wait for canaries, which the script lacks
 //! WRITE_PAUSES=1 RTT_MS=0 cargo bench --bench everyday  # the longest write pause, instead of the duration
+//! JOBS="plan replace" cargo bench --bench everyday      # only these of `setting`, `plan`, `replace` and `leader`
+//! ETCDPLAN_BENCH=PROGRAM cargo bench --bench everyday   # with a different build of etcdplan
 //! ```
 //!
 //! `everyday.sh` has both ways of doing each job. They take turns, and their logins are timed too. There are no pass or
@@ -16,6 +18,7 @@
     reason = "a benchmark may panic, and prints its figures"
 )]
 
+mod comparison;
 #[expect(dead_code, reason = "other benchmarks ask for more")]
 mod on_hosts;
 
@@ -27,6 +30,7 @@ use futures_util::future::join_all;
 use support::bed::{self, Bed, cluster, writers};
 use tokio::time::{Instant, sleep, timeout};
 
+use comparison::{Comparison, duration, is_selected, rounds};
 use on_hosts::{print_etcd_version, shell};
 
 const BENCHES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/benches");
@@ -68,18 +72,15 @@ fn at_each_distance() {
 }
 
 fn measure() {
-    let rounds = env::var("ROUNDS").map_or(5, |text| text.parse().unwrap());
     let (jobs, meter): (&[_], Meter) = if env::var_os("WRITE_PAUSES").is_some() {
         (&["setting", "leader"], longest_write_pause)
     } else {
         (&["setting", "plan", "replace"], duration)
     };
-    for job in jobs {
+    for job in jobs.iter().filter(|job| is_selected(job)) {
         let round = |_| (run(job, "manually", meter), run(job, "with_etcdplan", meter));
-        let (mut manual, mut ours): (Vec<_>, Vec<_>) = (0..rounds).map(round).unzip();
-        let median = |times: &mut [Duration]| *times.select_nth_unstable(rounds / 2).1;
-        let ratio = median(&mut ours).div_duration_f64(median(&mut manual));
-        println!("  {job:8} {}  {}  {ratio:.2}", spread(manual), spread(ours));
+        let (script, etcdplan) = (0..rounds()).map(round).unzip();
+        Comparison { script, etcdplan }.print(job);
     }
 }
 
@@ -95,12 +96,6 @@ fn run(job: &str, way: &str, meter: Meter) -> Duration {
     let measured = meter(&|| call(&format!("{job}_{way}")));
     call("check_and_log_out");
     measured
-}
-
-fn duration(job: &(dyn Fn() + Sync)) -> Duration {
-    let began = Instant::now();
-    job();
-    began.elapsed()
 }
 
 /// Returns the longest wait of a client that writes every 10 ms, and switches to the next host after a failure.
@@ -130,12 +125,4 @@ fn longest_write_pause(job: &(dyn Fn() + Sync)) -> Duration {
         }
         longest
     })
-}
-
-/// The median, the least and the most.
-fn spread(mut times: Vec<Duration>) -> String {
-    times.sort_unstable();
-    let [median, least, most] = [times.get(times.len() / 2), times.first(), times.last()]
-        .map(|it| it.unwrap().as_secs_f64());
-    format!("{median:6.3} s ({least:6.3} to {most:6.3})")
 }

@@ -35,6 +35,11 @@ survey() {
 }
 
 prepare() {
+  # The other jobs expect that the members already have the file's setting.
+  if [ ! -e job ] && [ "$1" != setting ]; then
+    prepare setting
+    setting_with_etcdplan
+  fi
   case $1 in
   setting) value=$((value + 1)) ;;
   replace | leader)

@@ -2,8 +2,8 @@
 
 use std::fs::{self, File};
 use std::process::Command;
-use std::thread;
 use std::time::Duration;
+use std::{env, thread};
 
 use futures_util::future::join_all;
 
@@ -55,10 +55,12 @@ pub(crate) fn random(length: usize) -> Vec<u8> {
     bytes
 }
 
+/// `$ETCDPLAN` is the program that `ETCDPLAN_BENCH` names, or else this build.
 pub(crate) fn shell(script: &str) -> Command {
+    let program = env::var("ETCDPLAN_BENCH").unwrap_or(env!("CARGO_BIN_EXE_etcdplan").to_owned());
     let mut shell = Command::new("sh");
     shell.args(["-ec", script]).current_dir(bed::folder());
-    shell.env("ETCDPLAN", env!("CARGO_BIN_EXE_etcdplan")).env("XDG_STATE_HOME", bed::folder());
+    shell.env("ETCDPLAN", fs::canonicalize(program).unwrap()).env("XDG_STATE_HOME", bed::folder());
     shell
 }
 
