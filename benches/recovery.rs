@@ -6,7 +6,7 @@
 //! ```
 //!
 //! By hand, the survivor's database is restored as it is: that skips the writes which only its log has, and all
-//! checks. The row `silent` is an idle survivor whose connections to the lost hosts are still open: `recover` must see 5 s of
+//! checks. The row `silent` is an idle survivor whose connections to the lost hosts are still open: etcdplan must see 5 s of
 //! silence first. In the other rows those connections are closed, so they show the time without that wait. There are no pass or fail thresholds.
 
 #![expect(
@@ -28,10 +28,8 @@ use bed::Bed;
 use on_hosts::{fill, peak_mib, print_etcd_version, set_up, shell};
 use writers::{connect, runtime};
 
-const RECOVER: &str = r#"exec "$ETCDPLAN" recover -f bed.yaml --lost h$1 --lost h$2 -o plan.json"#;
-
-const APPLY: &str =
-    r#"exec "$ETCDPLAN" apply plan.json --yes --confirm-lost h$1 --confirm-lost h$2"#;
+const RECOVER: &str = r#"exec "$ETCDPLAN" apply -f bed.yaml --yes \
+  --lost h$1 --lost h$2 --confirm-lost h$1 --confirm-lost h$2"#;
 
 const BY_HAND: &str = r"ssh -F ssh/config 10.77.0.11 sudo sh -e <<'END'
 systemctl stop etcd
@@ -76,7 +74,7 @@ fn measure() {
     let mut others = [2, 3];
     for size in env::var("MIB").unwrap_or("0 1024".to_owned()).split_whitespace() {
         fill(1, size.parse().unwrap());
-        println!("{size} MiB   first write  ratio    whole  memory  `recover`");
+        println!("{size} MiB   first write  ratio    whole  memory");
         for _ in 0..env::var("ROUNDS").map_or(3, |text| text.parse().unwrap()) {
             let lost = lose(&mut others, Survivor::Idle);
             let by_hand = time(BY_HAND).first_write;
@@ -87,20 +85,11 @@ fn measure() {
                 [("idle", Survivor::Idle), ("busy", Survivor::Busy), ("silent", Survivor::Unaware)]
             {
                 let lost = lose(&mut others, survivor);
-                let with_lost = |command| format!("set -- {} {}; {command}", lost[0], lost[1]);
-                let began = Instant::now();
-                let of_recover = peak_mib(&with_lost(RECOVER));
-                let planning = began.elapsed();
-                let Measured { first_write, whole, peak_mib } = time(&with_lost(APPLY));
-                // The operator's clock starts with `recover`.
-                let (first_write, whole) = (planning + first_write, planning + whole);
-                let planned = planning.as_secs_f64();
+                let Measured { first_write, whole, peak_mib } =
+                    time(&format!("set -- {} {}; {RECOVER}", lost[0], lost[1]));
                 let ratio = first_write.div_duration_f64(by_hand);
-                let ([first, whole], peak) =
-                    ([first_write, whole].map(|it| it.as_secs_f64()), peak_mib.max(of_recover));
-                println!(
-                    "  {name:6} {first:10.2} s {ratio:6.2} {whole:6.1} s {peak:3} MiB {planned:8.2} s"
-                );
+                let [first, whole] = [first_write, whole].map(|it| it.as_secs_f64());
+                println!("  {name:6} {first:10.2} s {ratio:6.2} {whole:6.1} s {peak_mib:3} MiB");
                 make_spare(lost);
             }
         }

@@ -6,6 +6,7 @@ pub(crate) mod look;
 pub(crate) mod lost_members;
 mod outage;
 pub(crate) mod planning;
+pub(crate) mod recovery;
 pub(crate) mod remains;
 pub(crate) mod status;
 mod unfinished;

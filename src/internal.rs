@@ -77,7 +77,8 @@ pub use crate::evidence::v2::{Inspection, StoredState, V2Keys, V2KeysReport};
 pub use crate::gather::hosts::check_hosts;
 pub use crate::gather::look::look;
 pub use crate::gather::planning::{plan_live, plan_recovery};
-pub use crate::gather::remains::survey;
+pub use crate::gather::recovery::{FilePlan, plan_recovery_or_rest};
+pub use crate::gather::remains::{DiskReading, survey};
 pub use crate::gather::status::examine;
 pub use crate::host_checks::verdict::HostCheck;
 pub use crate::plan::data_owner::{

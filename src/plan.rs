@@ -29,6 +29,7 @@ pub(crate) mod provisioning;
 pub(crate) mod purpose;
 pub(crate) mod quotas;
 pub(crate) mod reboots;
+mod recovery_command;
 pub(crate) mod requirements;
 pub(crate) mod retirement;
 mod root_role;

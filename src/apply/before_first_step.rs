@@ -1,6 +1,6 @@
 //! What `apply` checks before it asks for confirmation: the hosts, the user's rights, and the evidence for a saved plan.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use crate::apply::RunOptions;
 use crate::apply::cluster_name::{self, ClusterCheck};
@@ -19,7 +19,7 @@ use crate::evidence::v2;
 use crate::gather::hosts::check_hosts;
 use crate::gather::look::look_past_silence;
 use crate::gather::lost_members;
-use crate::gather::remains::{add_disks, client_urls_to_ask};
+use crate::gather::remains::{DiskReading, add_disks, client_urls_to_ask};
 use crate::host_checks::verdict::HostCheck;
 use crate::plan::job::Job;
 use crate::plan::purpose::PlanPurpose;
@@ -96,6 +96,11 @@ pub(super) async fn check_before_first_step(
     check_rights(plan, cluster).await?;
     let mut warnings = Vec::new();
     let checks = if let Some(checked) = while_planning {
+        // The plan of a recovery leaves out the warnings about its hosts, so that a saved one is not tied to them.
+        if plan.is_recovery() {
+            warnings
+                .extend(checked.findings.iter().filter(|it| !it.is_among(&plan.findings)).cloned());
+        }
         (ClusterCheck::as_planned(plan), checked)
     } else {
         let warn = |warning| notices.warn(&[warning]);
@@ -122,10 +127,11 @@ pub(super) async fn check_before_first_step(
     Ok(checks)
 }
 
-/// Checks the disks once more after a recovery is confirmed, and uploads the files for the restore. The time spent is
-/// subtracted from the timeout in `options`.
+/// Checks the disks after a recovery is confirmed, and uploads the files for the restore. The time spent is subtracted
+/// from the timeout in `options`. `surveyed` has the disks, if this command has made the plan from them.
 pub(super) async fn prepare_recovery(
     plan: &Plan,
+    surveyed: Option<DiskReading>,
     options: &mut RunOptions,
     cluster: &impl Etcd,
     hosts: &impl HostOperations,
@@ -146,7 +152,7 @@ pub(super) async fn prepare_recovery(
     let deadline = Deadline::after(options.timeout, cluster);
     let disks = tokio::select! {
         biased;
-        disks = check_disks_and_upload(plan, cluster, hosts, checked, files, notices) => disks?,
+        disks = check_disks_and_upload(plan, surveyed, cluster, hosts, checked, files, notices) => disks?,
         () = deadline.passed(cluster) => return Err(out_of_time().into()),
     };
     options.timeout = deadline.time_left(cluster);
@@ -155,16 +161,15 @@ pub(super) async fn prepare_recovery(
 
 pub(super) async fn check_disks_and_upload(
     plan: &Plan,
+    surveyed: Option<DiskReading>,
     cluster: &impl Etcd,
     hosts: &impl HostOperations,
     checked: &HostCheck,
     files: RestoreFiles,
     notices: &mut impl Notices,
 ) -> Result<DisksAtStart, Vec<Finding>> {
-    let (remains, traces) = tokio::join!(
-        Box::pin(hosts.inspect_disks(&plan.topology)),
-        Box::pin(lost_members::search(plan, BTreeMap::new(), cluster, hosts))
-    );
+    let DiskReading { disks: remains, lost_members: traces, .. } =
+        Box::pin(DiskReading::current(surveyed, plan, cluster, hosts)).await;
 
     let what = "whether the data has changed since this plan was made";
     let lost: Vec<_> = plan

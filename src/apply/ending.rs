@@ -180,7 +180,7 @@ impl ClusterAfterApply {
         outcome.check_starts(plan, &live);
         // An alarm must be cleared before the changes that are left can be applied.
         outcome.note_active_alarms(&live);
-        if let Some(asked) = asked.filter(|asked| asked.request.asks_for_whole_file()) {
+        if let Some(asked) = asked.filter(|asked| asked.request.asks_for_whole_file(plan)) {
             outcome.check_file(plan, asked, &live, backend).await;
         } else {
             outcome.check_versions(plan, &live);

@@ -17,7 +17,7 @@ use crate::base::finding::Finding;
 use crate::base::text::Text;
 use crate::evidence::hosts::HostSection;
 use crate::evidence::remains::RecoveryEvidence;
-use crate::gather::remains::current_loss;
+use crate::gather::remains::{DiskReading, current_loss};
 use crate::host_checks::verdict::HostCheck;
 use crate::plan::Plan;
 
@@ -28,6 +28,8 @@ pub enum PlanOrigin<'a> {
     Saved,
     /// This command has made the plan for a request, and has checked its hosts.
     File(FileRequest<'a>, Box<HostCheck>),
+    /// The same after a survey of the disks, which the flags of a recovery ask for.
+    Survey(FileRequest<'a>, Box<HostCheck>, Box<DiskReading>),
 }
 
 /// The operator's side of an apply: what it shows, what it asks, and where its run takes place.
@@ -97,9 +99,10 @@ pub async fn apply<D: Desk>(
     mut hosts: <D::Backend as Backend>::Hosts,
     desk: &mut D,
 ) -> Result<Applied<D::Backend>, Vec<Finding>> {
-    let (asked, while_planning) = match origin {
-        PlanOrigin::Saved => (None, None),
-        PlanOrigin::File(asked, checked) => (Some(asked), Some(*checked)),
+    let (asked, while_planning, surveyed) = match origin {
+        PlanOrigin::Saved => (None, None, None),
+        PlanOrigin::File(asked, checked) => (Some(asked), Some(*checked), None),
+        PlanOrigin::Survey(asked, checked, disks) => (Some(asked), Some(*checked), Some(*disks)),
     };
     let expected = flags.expected_id.as_deref();
 
@@ -124,10 +127,17 @@ pub async fn apply<D: Desk>(
     // 3. Ask the operator.
     desk.confirm(plan, checks.cluster)?;
 
-    // 4. Read the disks of a recovery once more, and send its files to the hosts.
+    // 4. Check that the disks of a recovery are as planned, and send its files to the hosts.
     flags.hosts = checks.hosts;
-    let recovery =
-        prepare_recovery(plan, &mut checks.options, &*cluster, &hosts, &flags.hosts, desk);
+    let recovery = prepare_recovery(
+        plan,
+        surveyed,
+        &mut checks.options,
+        &*cluster,
+        &hosts,
+        &flags.hosts,
+        desk,
+    );
     flags.disks = Box::pin(recovery).await?;
 
     // 5. Perform the steps.
@@ -169,9 +179,11 @@ async fn check<D: Desk>(
     }
 
     let options = notices.desk.options(plan)?;
+    // A plan that this command has made already says what its backup loses now.
+    let saved_backup = plan.lossy_backup().filter(|_| while_planning.is_none());
     let (cluster_check, host_check) =
         check_before_first_step(plan, while_planning, cluster, hosts, notices).await?;
-    if let Some(backup) = plan.lossy_backup().and_then(|path| notices.desk.read_backup(path)) {
+    if let Some(backup) = saved_backup.and_then(|path| notices.desk.read_backup(path)) {
         notices.warnings.push(Box::pin(current_loss(plan, backup, cluster, &*hosts)).await);
     }
     Ok(Checks { options, cluster: cluster_check, hosts: host_check })

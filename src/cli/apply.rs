@@ -11,6 +11,7 @@ mod terminal;
 
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use crate::apply::before_first_step::client_for;
 use crate::apply::ending::FileRequest;
@@ -24,10 +25,12 @@ use crate::cli::console::Console;
 use crate::cli::file::{self, LoadedTopology};
 use crate::cli::guesses::refuse_topology_as_plan;
 use crate::cli::planning::{plan_file, request};
+use crate::cli::recover::request::RecoveryRequest;
 use crate::cli::{Exit, block_on, fleet};
 use crate::drivers::Machines;
 use crate::etcd::Cluster;
 use crate::gather::look::look;
+use crate::gather::recovery::{FilePlan, plan_recovery_or_rest};
 use crate::plan::Plan;
 use crate::planner::plan_or_fetch::EvidenceFlags;
 use crate::planner::request::PlanRequest;
@@ -39,10 +42,11 @@ use recorder::{ResultFormat, ResultRecorder};
 pub(super) use result::ApplyResult;
 use terminal::Terminal;
 
-/// The input of `apply`: a saved plan, or a request to plan a topology file.
+/// The input of `apply`: a saved plan, or a request to plan a topology file or a recovery.
 enum ApplyInput {
     SavedPlan(Box<Plan>),
     File(Box<PlanRequest>),
+    Recovery(Box<RecoveryRequest>),
 }
 
 pub(super) fn run(args: &ApplyArgs, console: Console) -> Result<Exit, Vec<Finding>> {
@@ -97,6 +101,19 @@ fn read_input(
     }
 
     let wanted = file::topology(args.file.first().map_or("-".as_ref(), PathBuf::as_path))?;
+    if let Some(flag) = args.recovery.first() {
+        let allow_outage = args.requests.allow_outage;
+        if allow_outage && args.recovery.backup.is_none() {
+            let message = format!("with `{flag}`, `--allow-outage` needs `--backup`");
+            let help = format!("to change a cluster that has a quorum, leave out `{flag}`");
+            return Err(Code::Usage.error(message).help(help).into());
+        }
+        let request =
+            RecoveryRequest::read(&args.recovery, allow_outage, &args.connection, &wanted)
+                .map_err(|why| Overrides::new(Some(&wanted), console).explain(why))?;
+        return Ok((wanted, ApplyInput::Recovery(request.into())));
+    }
+
     check_policy(&wanted.warnings)?;
     let request = request(&wanted, &args.requests, args.hosts);
     Ok((wanted, ApplyInput::File(request.into())))
@@ -115,18 +132,66 @@ struct ClusterApply<'a> {
 
 impl<'a> ClusterApply<'a> {
     async fn run(self) -> Result<Exit, Vec<Finding>> {
-        let Self { args, wanted, recorder, console, .. } = self;
+        let Self { args, wanted, input, console, .. } = self;
         let mut machines = wanted.machines(console).with_host_program(args.host_program.path());
         let cluster = args.connection.cluster(Some(wanted), console).await?;
+        let flags = EvidenceFlags { is_for_apply: true, skips_hashes: args.no_verify };
+        let mut terminal = Terminal::new(self);
 
-        let (plan, origin) = self.plan(&cluster, &mut machines).await?;
-        recorder.record(|result| result.set_plan(&plan));
+        match input {
+            ApplyInput::SavedPlan(plan) => {
+                Box::pin(self.perform(plan, PlanOrigin::Saved, cluster, machines, terminal)).await
+            }
+            ApplyInput::File(request) => {
+                let (access, patience) = ((&cluster, &mut machines), self.patience());
+                let (plan, checked) =
+                    plan_file(wanted, request, flags, patience, access, console).await?;
+                let origin =
+                    PlanOrigin::File(FileRequest { file: wanted, request }, checked.into());
+                Box::pin(self.perform(&plan, origin, cluster, machines, terminal)).await
+            }
+            ApplyInput::Recovery(asked) => {
+                let (lost, disks) = asked.survey(&cluster, &machines, console).await?;
+                let (file, request, seen) = (&asked.file, &asked.request, lost.recording.clone());
+                let made =
+                    plan_recovery_or_rest(file, seen, request, flags, &cluster, &mut machines);
+                let FilePlan { plan, file, request, hosts } = Box::pin(made).await?;
+
+                let plan = Overrides::new(Some(wanted), console).explain_plan(plan);
+                if request.change().is_none() {
+                    terminal.unfinished_restore = lost.unfinished_restore(&plan, wanted);
+                }
+                let asked = FileRequest { file: &file, request: &request };
+                let origin = PlanOrigin::Survey(asked, hosts.into(), disks.into());
+                Box::pin(self.perform(&plan, origin, cluster, machines, terminal)).await
+            }
+        }
+    }
+
+    /// How long planning may wait for a running defragmentation.
+    fn patience(self) -> Duration {
+        let step = self.args.step_timeout.unwrap_or(self.wanted.topology.policy.step_timeout).0;
+        self.args.timeout.map_or(step, |timeout| step.min(timeout.0))
+    }
+
+    /// Applies a plan, and records it with the health of the cluster afterwards.
+    async fn perform(
+        self,
+        plan: &Plan,
+        origin: PlanOrigin<'_>,
+        cluster: Cluster,
+        machines: Machines,
+        terminal: Terminal<'a>,
+    ) -> Result<Exit, Vec<Finding>> {
+        let recorder = self.recorder;
+        recorder.record(|result| result.set_plan(plan));
         if plan.is_recovery() {
             machines.hash_host_program_ahead();
         }
 
-        let cluster = Arc::new(client_for(&plan, cluster)?);
-        let ended = Box::pin(self.apply(&plan, origin, Arc::clone(&cluster), machines)).await;
+        let cluster = Arc::new(client_for(plan, cluster)?);
+        let ended =
+            Box::pin(self.apply(plan, origin, Arc::clone(&cluster), machines, terminal)).await;
 
         if recorder.needs_health()
             && let Ok(live) = look(&*cluster).await
@@ -137,27 +202,6 @@ impl<'a> ClusterApply<'a> {
         ended
     }
 
-    /// Returns the saved plan, or else plans the topology file against the live cluster and its hosts.
-    async fn plan(
-        self,
-        cluster: &Cluster,
-        machines: &mut Machines,
-    ) -> Result<(Plan, PlanOrigin<'a>), Vec<Finding>> {
-        let Self { args, wanted, input, console, .. } = self;
-        let request = match input {
-            ApplyInput::SavedPlan(plan) => return Ok(((**plan).clone(), PlanOrigin::Saved)),
-            ApplyInput::File(request) => request,
-        };
-
-        let patience = args.step_timeout.unwrap_or(wanted.topology.policy.step_timeout).0;
-        let patience = args.timeout.map_or(patience, |timeout| patience.min(timeout.0));
-        let flags = EvidenceFlags { is_for_apply: true, skips_hashes: args.no_verify };
-
-        let (plan, checked) =
-            plan_file(wanted, request, flags, patience, (cluster, machines), console).await?;
-        Ok((plan, PlanOrigin::File(FileRequest { file: wanted, request }, checked.into())))
-    }
-
     /// Runs the phases of the apply, and reports the result.
     async fn apply(
         self,
@@ -165,6 +209,7 @@ impl<'a> ClusterApply<'a> {
         origin: PlanOrigin<'_>,
         cluster: Arc<Cluster>,
         machines: Machines,
+        mut terminal: Terminal<'a>,
     ) -> Result<Exit, Vec<Finding>> {
         let Self { args, wanted, recorder, console, .. } = self;
         let flags = SessionFlags {
@@ -176,7 +221,6 @@ impl<'a> ClusterApply<'a> {
             ..SessionFlags::default()
         };
 
-        let mut terminal = Terminal::new(self);
         let applied = phases::apply(plan, origin, flags, cluster, machines, &mut terminal);
         let (mut ending, has_run_all_steps, mut access) = match Box::pin(applied).await? {
             Applied::Ran { ending, has_run_all_steps, backend } => {
@@ -186,7 +230,7 @@ impl<'a> ClusterApply<'a> {
             Applied::WithoutRun(exit) => {
                 if plan.applyable {
                     recorder.record(|result| result.set_unchanged(plan, exit));
-                    print_new_cluster_id(plan, args, console);
+                    print_new_cluster_id(plan, self);
                 }
                 return Ok(exit);
             }
@@ -205,7 +249,7 @@ impl<'a> ClusterApply<'a> {
         }
 
         if let Some(progress) = &terminal.progress {
-            conclude(plan, &ending, progress, &access.machines, args, console)?;
+            conclude(plan, &ending, progress, &access.machines, self)?;
             recorder.record(|result| result.set_ending(plan, &ending, progress.done));
         }
         let is_aborted = *access.interrupts.borrow() > 1;

@@ -33,7 +33,7 @@ pub(crate) use observe::ObserveArgs;
 pub(crate) use output::PlanOutputFormat;
 pub(super) use output::{OutputFile, OutputFlags};
 pub(crate) use plan::PlanArgs;
-pub(super) use recovery::{DataDirArgs, RecoverArgs, SalvageArgs};
+pub(super) use recovery::{DataDirArgs, RecoverArgs, RecoveryFlags, SalvageArgs};
 pub(super) use requests::ChangeRequestFlags;
 pub(super) use sandbox::SandboxCommand;
 pub(super) use status::{StatusArgs, StatusFormat};
@@ -46,7 +46,7 @@ Terraform's plan and apply for etcd clusters, one safe step at a time.
 <bold,green>Start</>   <cyan>etcdplan adopt --from-host HOST -o etcdplan.yaml</>   write the file
         <cyan>etcdplan plan</>, then <cyan>etcdplan apply</>                 after you edit it
 <bold,green>Jobs</>    upgrade: set <cyan>cluster.version</>     defragment: <cyan>apply --defragment all</>
-        restart: <cyan>apply --restart all</>     restore:    <cyan>recover --backup FILE</>
+        restart: <cyan>apply --restart all</>     restore:    <cyan>apply --backup FILE</>
 
 <bold,green>Change</>  <cyan>plan</>      Show the steps to make the cluster match the topology file
         <cyan>apply</>     Apply a plan, one step at a time

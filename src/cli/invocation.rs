@@ -11,7 +11,7 @@ use clap::{ArgMatches, Command};
 
 use crate::backend::journal;
 use crate::base::finding::{Finding, Severity};
-use crate::base::help::{Hint, HintCheckStatus, StockHint};
+use crate::base::help::{Hint, HintCheckStatus, HintCommand, HintSubcommand, StockHint};
 use crate::cli::default_file;
 use crate::cli::fleet::is_many;
 use crate::report::pasteable_commands::{self, is_shown_as_it_is};
@@ -158,10 +158,12 @@ impl CliInvocation {
         shell_words::join(words)
     }
 
-    /// Builds `etcdplan apply -f FILE` with this invocation's connection flags.
-    pub(super) fn apply_of(&self, file: &str) -> String {
-        let start = ["etcdplan", "apply", "-f", file].map(str::to_owned);
-        shell_words::join(start.into_iter().chain(self.connection_flags()))
+    /// Formats a command for this `file`, with this invocation's connection flags.
+    pub(super) fn pasteable(&self, command: &HintCommand, file: &str) -> String {
+        let verb = command.verb.unwrap_or(HintSubcommand::Apply).to_string();
+        let start = ["etcdplan", &verb, "-f", file].map(str::to_owned);
+        let start = shell_words::join(start.into_iter().chain(self.connection_flags()));
+        command.flags.iter().fold(start, |line, flag| format!("{line} {flag}"))
     }
 
     /// The flags of this invocation that say how to reach the cluster. None of them confirms anything.

@@ -246,10 +246,10 @@ const fn is_side_effect(cause: FailureCause) -> bool {
 /// Marks a hint as planned if the planner has already accepted its command for one of the `others`.
 fn mark_planned(finding: &mut Finding, others: &[Finding]) {
     for help in &mut finding.help {
-        let hint = help.clone();
+        let hint = help.clone().planned();
         let mut known = others.iter().flat_map(|it| &it.help);
         if known.any(|other| other.check == HintCheckStatus::Planned && other.step == hint.step) {
-            *help = hint.planned();
+            *help = hint;
         }
     }
 }

@@ -15,7 +15,7 @@ use crate::evidence::v2::{Inspection, V2Keys};
 use crate::topology::Topology;
 
 /// The result of inspecting the host of each member in the file.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct DiskInspections {
     /// The inspection of each member's data directory, or `None` if the directory has no data.
     pub inspections: BTreeMap<Name, Option<Inspection>>,

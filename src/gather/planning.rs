@@ -79,13 +79,15 @@ pub async fn plan_recovery(
     file: &TopologyFile,
     recording: Recording,
     request: &PlanRequest,
+    flags: EvidenceFlags,
     cluster: &impl Etcd,
     hosts: &mut impl HostOperations,
-) -> Result<Plan, Vec<Finding>> {
-    let (flags, silence, last_check) = Default::default();
+) -> Result<(Plan, HostCheck), Vec<Finding>> {
+    let (silence, last_check) = Default::default();
     let gathered = recording.into();
     let mut planning = Gatherer { file, flags, cluster, hosts, gathered, silence, last_check };
-    Box::pin(planning.plan(request)).await
+    let plan = Box::pin(planning.plan(request)).await?;
+    Ok((plan, planning.last_check))
 }
 
 /// Fetches the evidence for the plans of one command.
@@ -220,7 +222,7 @@ impl<E: Etcd, H: HostOperations> Gatherer<'_, E, H> {
 
         let warn = |unread| recording.evidence.checks.extend(unread);
         let remains = survey(file, RecoveryEvidence::default(), [].into(), cluster, hosts, warn);
-        recording.evidence.remains = Box::pin(remains).await?;
+        (recording.evidence.remains, _) = Box::pin(remains).await?;
 
         match &self.silence {
             Some(silence) if recording.evidence.remains.survey.disks().next().is_none() => {

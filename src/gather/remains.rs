@@ -8,12 +8,13 @@ use futures_util::future::join_all;
 use crate::backend::{Etcd, HostOperations};
 use crate::base::finding::{Code, Finding, Severity};
 use crate::base::url::Url;
-use crate::cluster::member::Name;
+use crate::cluster::member::{MemberId, Name};
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::quorum::Standing;
 use crate::cluster::survey::{DiskState, Survey};
 use crate::etcd::backup_source;
 use crate::evidence::disks::DiskInspections;
+use crate::evidence::lost_members::LostMemberTraces;
 use crate::evidence::recording::Recording;
 use crate::evidence::remains::{HalfDoneRestore, RecoveryEvidence};
 use crate::evidence::v2::{Inspection, V2KeysReport};
@@ -26,8 +27,41 @@ use crate::planner::procedures::recovery::{loss, unconfigured_data};
 use crate::planner::request::{PlanRequest, PlanTask};
 use crate::topology::{MemberSpec, Topology};
 
+/// How long the disks of a survey count as current. That covers planning, and not an operator who reads the plan.
+const DISKS_LAST: Duration = Duration::from_secs(10);
+
+/// What the hosts have shown of a lost cluster at one moment.
+#[derive(Debug)]
+pub struct DiskReading {
+    pub(crate) disks: DiskInspections,
+    pub(crate) lost_members: BTreeMap<MemberId, LostMemberTraces>,
+    read_at: Duration,
+}
+
+impl DiskReading {
+    /// Returns what the hosts of a recovery show now. They are read again unless the `earlier` reading is still current.
+    pub(crate) async fn current(
+        earlier: Option<Self>,
+        plan: &Plan,
+        cluster: &impl Etcd,
+        hosts: &impl HostOperations,
+    ) -> Self {
+        let now = cluster.now();
+        if let Some(earlier) = earlier.filter(|it| now.saturating_sub(it.read_at) < DISKS_LAST) {
+            let search = lost_members::search(plan, earlier.lost_members, cluster, hosts);
+            return Self { lost_members: Box::pin(search).await, ..earlier };
+        }
+
+        let (disks, lost_members) = tokio::join!(
+            Box::pin(hosts.inspect_disks(&plan.topology)),
+            Box::pin(lost_members::search(plan, BTreeMap::new(), cluster, hosts))
+        );
+        Self { disks, lost_members, read_at: cluster.now() }
+    }
+}
+
 /// Inspects the disks and asks the members of a lost cluster, and adds the results to the `remains` that the operator
-/// supplied.
+/// supplied. Also returns what the driver has read, for a run that begins at once.
 ///
 /// `by_hand` has the disks that the operator has inspected. `on_failures` gets a warning for each host that cannot be
 /// inspected: its member then counts as unseen.
@@ -38,11 +72,12 @@ pub async fn survey(
     cluster: &impl Etcd,
     hosts: &impl HostOperations,
     on_failures: impl FnOnce(Vec<Finding>),
-) -> Result<RecoveryEvidence, Vec<Finding>> {
+) -> Result<(RecoveryEvidence, DiskReading), Vec<Finding>> {
     let began = cluster.now();
     remains.survey.observed_at = cluster.date();
 
     let mut disks = while_watching_for_silence(cluster, hosts.inspect_disks(topology)).await;
+    let (as_read, read_at) = (disks.clone(), cluster.now());
     // The plan reports a lost host. But if that host answers, the operator must hear why its disk was not read.
     let is_lost =
         |name: &Name| remains.survey.lost.contains(name) && disks.hosts.unreachable.contains(name);
@@ -66,7 +101,9 @@ pub async fn survey(
         asked?;
         remains.lost_members = lost_members;
     }
-    Ok(remains)
+
+    let lost_members = remains.lost_members.clone();
+    Ok((remains, DiskReading { disks: as_read, lost_members, read_at }))
 }
 
 /// Adds the inspections of the disks to `remains`, with the highest revision of any data that has served clients.

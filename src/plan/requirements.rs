@@ -8,7 +8,6 @@ use serde::{Deserialize, Serialize};
 use crate::base::finding::Severity;
 use crate::base::json;
 use crate::cluster::member::Name;
-use crate::cluster::op::{Op, Origin};
 use crate::evidence::comparison::Divergence;
 use crate::evidence::hosts::{ApiServer, MemberChanges, MemberSites};
 use crate::evidence::intent::{Intent, Restarted, is_upkeep};
@@ -198,11 +197,7 @@ impl Plan {
 
     /// Returns the path of the backup that the plan restores, if the restore loses writes.
     pub(crate) fn lossy_backup(&self) -> Option<&str> {
-        let path = self.steps.iter().find_map(|step| match step.op() {
-            Op::Restore { from: Origin::Backup { path, .. }, .. } => Some(path.as_str()),
-            _ => None,
-        });
-        path.filter(|_| self.has(Caveat::DiscardsWrites))
+        self.restored_backup().filter(|_| self.has(Caveat::DiscardsWrites))
     }
 
     /// Sets the document's format version, and sets its id to the digest of all other fields.

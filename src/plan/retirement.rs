@@ -34,7 +34,7 @@ impl Retirement<'_> {
 
     /// Returns the last step, whose `command` names the members with `--lost`.
     pub(crate) fn recovery(command: HintCommand) -> Hint {
-        Hint::new("plan a recovery, which may lose the latest writes").run(command).next()
+        Hint::new("recover the cluster, which may lose the latest writes").run(command).next()
     }
 
     /// Returns the edit that gives [`edited_file`](Self::edited_file). Returns `None` if the file has none of the members.

@@ -11,7 +11,6 @@ mod remedy;
 use std::mem;
 
 use crate::base::finding::{Code, Finding, Severity};
-use crate::base::help::HintSubcommand;
 use crate::base::help::{Hint, HintCommand};
 use crate::cluster::observation::Observation;
 use crate::evidence::recording::{Evidence, Recording};
@@ -99,7 +98,7 @@ impl Plan {
     pub(crate) fn with_unchecked_recovery(self) -> Self {
         let mut draft = PlanDraft::of(self);
         let hints = draft.findings.iter_mut().flat_map(|finding| &mut finding.help);
-        for hint in hints.filter(|hint| hint.runs(HintSubcommand::Recover)) {
+        for hint in hints.filter(|hint| hint.recovers()) {
             *hint = hint.clone().unchecked();
         }
         draft.seal()

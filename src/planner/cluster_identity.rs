@@ -151,8 +151,7 @@ pub(crate) fn is_this_cluster(topology: &Topology, live: &Observation) -> Result
 /// yet.
 pub(crate) fn offer_bootstrap(mut why: Vec<Finding>, topology: &Topology) -> Vec<Finding> {
     let silence = why.iter_mut().find(|finding| {
-        finding.is(Code::NoMemberResponds)
-            && finding.help.iter().any(|hint| hint.runs(HintSubcommand::Recover))
+        finding.is(Code::NoMemberResponds) && finding.help.iter().any(Hint::recovers)
     });
     if let Some(silence) = silence
         && is_not_pinned(topology).is_ok()

@@ -9,9 +9,11 @@ use crate::base::finding::{Code, Finding};
 use crate::base::help::{HintFlag, HintPremise, HintSubcommand, HintTask};
 use crate::cluster::member::Name;
 use crate::cluster::observation::Observation;
+use crate::cluster::op::Op;
 use crate::evidence::recording::Recording;
 use crate::host_checks::preflight::unlisted_listeners;
 use crate::host_checks::tls_files;
+use crate::plan::Plan;
 use crate::plan::diff::{self, Change, ChangeKind, Requests};
 use crate::planner::drift::recorded;
 use crate::planner::inputs::Planner;
@@ -19,15 +21,20 @@ use crate::planner::request::{PlanRequest, PlanTask};
 use crate::topology::TopologyFile;
 
 impl PlanRequest {
-    /// Whether the command is to make the cluster match the whole file. Reboots and upkeep leave the file's changes out.
-    pub const fn asks_for_whole_file(&self) -> bool {
-        matches!(&self.task, PlanTask::Change(asked) if !asked.reboots)
+    /// Whether the command is to make the cluster match the whole file. Reboots and upkeep leave the file's changes out,
+    /// and the `plan` of a new cluster names the entries that it leaves out.
+    pub fn asks_for_whole_file(&self, plan: &Plan) -> bool {
+        match &self.task {
+            PlanTask::Change(asked) => !asked.reboots,
+            PlanTask::Recover { .. } => !plan.has_step(Op::replaces_cluster),
+            PlanTask::Upkeep(_) | PlanTask::Destroy => false,
+        }
     }
 }
 
 /// Compares the file with the cluster as it is `now`. Returns the error that names each difference, if there is one.
 pub(crate) fn find(file: &TopologyFile, now: &Recording, request: &PlanRequest) -> Option<Finding> {
-    let names_members = request.change().is_some_and(|it| it.members != Requests::default());
+    let names_members = request.change().is_none_or(|it| it.members != Requests::default());
     let request = request.for_other_task(PlanTask::default());
     let planner = Planner::new(file, now, &request);
     let on_hosts = planner.compare_hosts();

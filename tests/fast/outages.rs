@@ -204,7 +204,7 @@ fn hosts_that_are_off_are_lost_only_if_the_operator_says_so() {
     (2..=3).for_each(|host| switch_off(&mut two, host));
     let told = problems(&two);
     let recovery =
-        "lost them permanently, plan a recovery: `etcdplan recover -f FILE --lost h2 --lost h3`";
+        "lost them permanently, recover the cluster: `etcdplan apply -f FILE --lost h2 --lost h3`";
     assert!(told.contains(recovery) && !told.contains("--restart"), "{told}");
 }
 
@@ -392,7 +392,7 @@ fn hosts_that_the_quorum_needs_are_repaired_or_retired() {
 
     evidence["evidence"]["reports"][2]["facts"]["supervisor"]["unit"]["isMasked"] = true.into();
     let told = problems(&evidence);
-    let recovery = "`etcdplan recover -f FILE --lost h2 --lost h3`";
+    let recovery = "`etcdplan apply -f FILE --lost h2 --lost h3`";
     let edit = "take the entries of h2 and h3 out of `members`\n";
     assert_in_order(
         &told,

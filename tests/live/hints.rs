@@ -39,6 +39,6 @@ fn an_outage_is_reported_once_with_commands_that_parse() {
     assert!(!stage.run("recover -f test.yaml", 3).contains("--lost"));
     stage.kill(&["m4"]);
     let told = stage.run("apply -f test.yaml --restart all --yes", 3);
-    assert!(told.contains("`etcdplan recover -f test.yaml --lost m4`"), "{told}");
+    assert!(told.contains("`etcdplan apply -f test.yaml --lost m4`"), "{told}");
     stage.run("recover -f test.yaml --lost m4", 0);
 }

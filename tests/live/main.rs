@@ -43,6 +43,7 @@ mod machines;
 mod manual;
 mod messages;
 mod new_clusters;
+mod one_command_recovery;
 mod outages;
 mod prepare;
 mod recovery;

@@ -112,21 +112,22 @@ fn a_setting_is_undone_with_and_without_a_quorum() {
 fn every_way_back_from_a_lost_quorum_is_planned() {
     let recovery = |word| blocks("tasks/recovery", word).concat();
     let restore = |word| blocks("tasks/restore", word).concat();
+    let planned = |commands: String| commands.replace("etcdplan apply", "etcdplan recover");
     let script = [
         PROD_EU,
         "mkdir -p lib backups && ln -s $PWD/members/infra0/*/data lib/etcd",
         &blocks("tasks/backups", "etcdplan").concat(),
         "mv backups/*-rev*.db backups/prod-eu-2026-11-24T115547Z.db",
-        &restore("--allow-outage"),
+        &planned(restore("--allow-outage")),
         LOSE_TWO,
         &format!("{} || [ $? = 3 ]", recovery("etcdplan status").trim()),
         "pid=$(cat members/infra0/*/etcd.pid) && kill -KILL $pid",
         "while [ -e /proc/$pid/exe ]; do sleep 0.1; done",
-        &restore("infra2 --backup"),
-        &recovery("--in-place"),
-        &recovery("/var/lib/etcd"),
+        &planned(restore("infra2 --backup")),
+        &planned(recovery("--in-place")),
+        &planned(recovery("/var/lib/etcd")),
         "ANSWER=sandbox",
-        &recovery("apply recovery.json\n"),
+        &recovery("prod-eu.yaml --lost infra1 --lost infra2\n"),
     ];
     let output = run(&Program::all()[0], &script);
     // The name of a backup would make the table of steps too wide.

@@ -9,14 +9,13 @@ use std::fs;
 use crate::bed;
 use crate::cluster::make_leader;
 use crate::layouts::Layout;
-use crate::operator::{self, Output, TOPOLOGY, apply, etcdplan, plan};
+use crate::operator::{self, Output, apply, plan};
 
 const PLAN: Costs = Costs { logins: 3, round_trips: 7, scripts_kib: 190, programs: 0 };
 const ROLLING_CHANGE: Costs = Costs { logins: 3, round_trips: 31, scripts_kib: 250, programs: 0 };
 const REPLACEMENT: Costs = Costs { logins: 4, round_trips: 13, scripts_kib: 290, programs: 0 };
-/// Two of the logins are the attempts to reach the lost hosts.
-const RECOVER: Costs = Costs { logins: 5, round_trips: 19, scripts_kib: 195, programs: 1 };
-/// Until the first member serves. After that, timing decides whether a learner stalls and is restarted.
+/// Until the first member serves. After that, timing decides whether a learner stalls and is restarted. Two of the
+/// logins are the attempts to reach the lost hosts.
 const RECOVERY: Costs = Costs { logins: 5, round_trips: 65, scripts_kib: 260, programs: 1 };
 
 #[derive(Clone, Copy, Debug)]
@@ -50,9 +49,7 @@ pub(crate) fn run(_: &Layout) {
         bed::cut(lost);
         operator::replace(lost, spare);
     }
-    let recover = format!("recover -f {TOPOLOGY} --lost h2 --lost h4 -o plan.json");
-    RECOVER.assert_covers(&etcdplan(&recover, 0));
-    let mut applied = etcdplan("apply plan.json --yes --confirm-lost h2 --confirm-lost h4", 0);
+    let mut applied = apply("--lost h2 --lost h4 --confirm-lost h2 --confirm-lost h4", 0);
     assert_eq!(Costs::in_log(&applied.all).logins, RECOVERY.logins, "logins of the whole recovery");
     applied.all.truncate(applied.all.find("start h1: 1 voter").unwrap());
     RECOVERY.assert_covers(&applied);

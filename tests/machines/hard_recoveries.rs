@@ -31,9 +31,12 @@ fn hosts_that_are_off_join_later(layout: &Layout) {
         status.all.contains("quorum").then_some(status)
     });
     status.mentions(&["etcdplan recover"]);
-    let recover = format!("recover -f {TOPOLOGY} --lost h2 --lost h3 -o lost.json");
-    etcdplan(&recover, 0).mentions(&["repair each lost host", "stop h1"]);
-    name_the_cluster(&etcdplan("apply lost.json --yes --confirm-lost h2 --confirm-lost h3", 0).all);
+    let recover = "--lost h2 --lost h3 --confirm-lost h2 --confirm-lost h3";
+    let recovered = apply(recover, 0);
+    recovered.mentions(&["repair each lost host", "stop h1"]);
+    name_the_cluster(&recovered.all);
+    // The lost hosts are still in the file.
+    apply(recover, 3).mentions(&["nothing to recover", "`h2` does not join"]);
     assert_eq!(voters(1), [1]);
     run(1, "ls /fast/wal/*.wal /fast/wal.*/*.wal");
     for host in [2, 3] {

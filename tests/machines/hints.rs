@@ -102,17 +102,19 @@ pub(crate) fn take_step(hint: &str, file: &mut String) -> bool {
             if command.starts_with("etcdplan adopt ") {
                 command.rsplit(' ').next().unwrap().clone_into(file);
             }
-            paste(command, "");
+            paste(command);
         }
         _ => return false,
     }
     true
 }
 
-/// Runs a command, and those that `plan` and `recover` print in turn. `answers` are flags in place of the prompts.
-fn paste(command: &str, answers: &str) {
+/// Runs a command, and those that `plan` and `recover` print in turn.
+fn paste(command: &str) {
     let line = command.strip_prefix("etcdplan ").unwrap();
     if line.starts_with("apply ") {
+        let lost = line.split(" --lost ").skip(1).filter_map(|rest| rest.split(' ').next());
+        let answers: String = lost.flat_map(|name| [" --confirm-lost ", name]).collect();
         let output = operator::etcdplan(&format!("{line} --yes{answers}"), 0).all;
         if output.contains("cluster.id: \"") {
             name_the_cluster(&output);
@@ -121,10 +123,8 @@ fn paste(command: &str, answers: &str) {
     }
     let output = operator::etcdplan(line, 0).all;
     if line.starts_with("recover ") {
-        let lost = line.split(" --lost ").skip(1).filter_map(|rest| rest.split(' ').next());
-        let answers: String = lost.flat_map(|name| [" --confirm-lost ", name]).collect();
-        paste(output.trim().rsplit(": ").next().unwrap(), &answers);
+        paste(output.trim().rsplit(": ").next().unwrap());
     } else if let Some(next) = output.lines().find_map(|it| it.strip_prefix("To apply it: ")) {
-        paste(next, "");
+        paste(next);
     }
 }

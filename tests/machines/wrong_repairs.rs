@@ -203,7 +203,7 @@ const INCIDENTS: &[Incident] = &[
     Incident {
         name: "second-member-typo",
         cause: "notJoined",
-        says: &["has never started", "etcdplan recover"],
+        says: &["has never started", "--lost"],
         breaks: &[
             (1, "change remove $(id_of 3); change remove $(id_of 2); change add h2 --peer-urls https://10.77.0.21:2380"),
             (3, WIPE),

@@ -50,6 +50,7 @@ fn of_a_replacement() {
 
 #[test]
 fn of_a_recovery() {
-    let costs = costs_of("vanish 2\nvanish 3\nfile m1 m4 m5 version=3.6 heartbeat=150\nrecover");
+    let costs =
+        costs_of("vanish 2\nvanish 3\nfile m1 m4 m5 version=3.6 heartbeat=150\nrecover --at-once");
     assert_eq!(costs, Costs { observations: 20, comparisons: 1, slept_ms: 1786 });
 }

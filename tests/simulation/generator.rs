@@ -261,6 +261,12 @@ impl Operator {
         {
             flags.until = Some(self.rng.usize(1..=4));
         }
+        if let Command::Recover(flags) = &mut command
+            && !flags.has(Switch::AtOnce)
+            && !self.story.lines.len().is_multiple_of(3)
+        {
+            flags.switches.push(Switch::AtOnce);
+        }
         let acts = !matches!(command, Command::Plan(_) | Command::Status | Command::Backup);
         let mishap = (acts && self.chance(self.bad_luck)).then(|| self.mishap());
         self.story.lines.push(Line::Run(command, mishap));

@@ -267,7 +267,7 @@ pub fn continuation(command: &Command, output: &Output) -> Command {
         Command::Apply(flags) if !output.needs_replace && output.exit.is_some() => {
             Command::Apply(Flags { replace: Vec::new(), ..flags.clone() })
         }
-        Command::Recover(_) => Command::ApplySaved(0),
+        Command::Recover(flags) if !flags.has(Switch::AtOnce) => Command::ApplySaved(0),
         other => other.clone(),
     }
 }

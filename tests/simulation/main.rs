@@ -31,6 +31,7 @@ mod operator;
 mod outages;
 mod real;
 mod reboots;
+mod recoveries;
 mod repairs;
 mod reverts;
 mod scene;

@@ -6,6 +6,7 @@ mod handover;
 mod inputs;
 mod output;
 mod prepare_hook;
+mod recovery;
 mod renewals;
 mod revert;
 mod review;
@@ -16,10 +17,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use etcdplan::internal::{
-    Applied, ClusterId, DriftMode, Etcd, EvidenceFlags, Exit, FileRequest, Finding, HostCheck,
-    Name, Observation, OnFailedJoin, Plan, PlanOrigin, PlanPurpose, PlanRequest, PlanTask,
-    Recording, SessionFlags, TimeSpan, Topology, TopologyFile, apply, client_for, examine, look,
-    make, plan_live, plan_recovery, report_of_plan, survey,
+    Applied, ClusterId, DriftMode, Etcd, EvidenceFlags, Exit, FilePlan, FileRequest, Finding,
+    HostCheck, Observation, OnFailedJoin, Plan, PlanOrigin, PlanPurpose, PlanRequest, PlanTask,
+    SessionFlags, TimeSpan, Topology, TopologyFile, apply, client_for, examine, look, plan_live,
+    report_of_plan,
 };
 use serde_json::json;
 
@@ -31,7 +32,7 @@ use crate::world::driver::Machines;
 use crate::world::{SECOND, World};
 
 use desk::{Journals, SimulatedDesk};
-use inputs::{load, load_over_ssh, named_remains, task};
+use inputs::{load, load_over_ssh, task};
 
 use crate::shared::diagnosis::host_problems;
 
@@ -48,6 +49,8 @@ pub struct Life {
     pub cluster_id: Option<ClusterId>,
     /// Whether the operator names every address with `--endpoints`.
     pub passes_endpoints: bool,
+    /// Whether every recovery goes through a saved plan, even with [`Switch::AtOnce`].
+    pub saves_recoveries: bool,
     /// What the last command has printed.
     pub last: Option<(Command, Output)>,
     /// The last command that has acted, with its file, unless it has finished.
@@ -86,6 +89,7 @@ impl Life {
             file: story.file.clone(),
             cluster_id: None,
             passes_endpoints: false,
+            saves_recoveries: false,
             last: None,
             unfinished: None,
             transcript: None,
@@ -269,13 +273,23 @@ impl Life {
                 let (plan, request, checked) = self.plan(flags, true, scene).await?;
                 (output.is_from_file, output.is_upkeep) =
                     (true, matches!(request.task, PlanTask::Upkeep(_)));
-                self.apply(Rc::new(plan), Some((&request, checked)), flags.until, scene, output)
-                    .await
+                let file = &self.file_of(&plan.topology);
+                let origin =
+                    PlanOrigin::File(FileRequest { file, request: &request }, checked.into());
+                self.apply(Rc::new(plan), origin, flags.until, scene, output).await
             }
             Command::Plan(flags) => {
                 let (plan, ..) = self.plan(flags, false, scene).await?;
                 scene.with(|state| self.note_review(&plan, flags, &state.world));
                 Ok(self.save(&plan, scene, output))
+            }
+            Command::Recover(flags) if flags.has(Switch::AtOnce) && !self.saves_recoveries => {
+                let (FilePlan { plan, file, request, hosts }, disks) =
+                    self.plan_recovery_or_rest(flags, scene).await?;
+                output.is_from_file = true;
+                let asked = FileRequest { file: &file, request: &request };
+                let origin = PlanOrigin::Survey(asked, hosts.into(), disks.into());
+                self.apply(Rc::new(plan), origin, flags.until, scene, output).await
             }
             Command::Recover(flags) => {
                 let plan = self.plan_recovery(flags, scene).await?;
@@ -347,33 +361,6 @@ impl Life {
         Ok((plan, request, checked))
     }
 
-    async fn plan_recovery(&self, flags: &Flags, scene: &Scene) -> Result<Plan, Vec<Finding>> {
-        let mut remains = scene.with(|state| named_remains(flags, &state.world))?;
-        remains.survey.lost.extend(flags.lost.iter().map(|name| Name::from(name.as_str())));
-        let topology = self.topology_with(self.cluster_id);
-        let (cluster, mut hosts) = (self.client(&topology, scene), Machines(scene.clone()));
-        let mut seen = Recording::default();
-        seen.evidence.remains =
-            survey(&topology, remains, [].into(), &cluster, &hosts, drop).await?;
-        let request =
-            self.request(PlanTask::Recover { in_place: flags.has(Switch::InPlace) }, flags);
-        let file = self.file_of(&topology);
-        let plan = make(&file, &seen, &request);
-        // The operator names every member whose host is gone, also one that no disk lists.
-        let is_unknown = |name: &Name| {
-            let says = |words: String| {
-                plan.findings.iter().any(|finding| finding.message.as_str().starts_with(&words))
-            };
-            let is_typed = flags.lost.iter().any(|typed| typed == &**name);
-            says(format!("`--lost {name}`:"))
-                || (!is_typed && says(format!("`{name}` is not lost")))
-        };
-        seen.evidence.remains.survey.lost.retain(|name| !is_unknown(name));
-        let plan = plan_recovery(&file, seen, &request, &cluster, &mut hosts).await?;
-        scene.with(|state| state.judge.plan_ids.push(plan.plan_id.clone()));
-        Ok(plan)
-    }
-
     /// The plan goes through its file, so it must mean the same afterwards.
     fn save(&mut self, plan: &Plan, scene: &Scene, output: &mut Output) -> Exit {
         output.findings.extend(plan.findings.iter().cloned());
@@ -409,13 +396,13 @@ impl Life {
             return Ok(Exit::Usage);
         };
         scene.with(|state| state.judge.plan_is_read(made_at));
-        self.apply(plan, None, until, scene, output).await
+        self.apply(plan, PlanOrigin::Saved, until, scene, output).await
     }
 
     async fn apply(
         &mut self,
         plan: Rc<Plan>,
-        made: Option<(&PlanRequest, HostCheck)>,
+        origin: PlanOrigin<'_>,
         until: Option<usize>,
         scene: &Scene,
         output: &mut Output,
@@ -430,13 +417,11 @@ impl Life {
         });
         let cluster = Arc::new(client_for(&plan, self.client(&plan.topology, scene))?);
         let mut flags = SessionFlags { lock_timeout: Some(30 * SECOND), ..SessionFlags::default() };
-        if let Some((PlanRequest { task: PlanTask::Change(change), .. }, _)) = &made {
+        if let PlanOrigin::File(asked, _) = &origin
+            && let PlanTask::Change(change) = &asked.request.task
+        {
             flags.replace.clone_from(&change.members.replace);
         }
-        let file = &self.file_of(&plan.topology);
-        let origin = made.map_or(PlanOrigin::Saved, |(request, checked)| {
-            PlanOrigin::File(FileRequest { file, request }, checked.into())
-        });
 
         let journals = (!self.stops_before_steps).then_some(&mut self.journals);
         let (interrupts, database_opens_in) =

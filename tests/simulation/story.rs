@@ -267,6 +267,8 @@ pub enum Switch {
     /// With the newest backup.
     Backup,
     ForeignBackup,
+    /// `apply -f FILE` with the flags of this `recover`, in place of a saved plan.
+    AtOnce,
     NoRefresh,
 }
 

@@ -277,8 +277,16 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         let mut notices = CollectedNotices::default();
         if plan.is_recovery() && starts.iter().any(|start| plan.step_after_prepare(start) == 1) {
             let files = RestoreFiles::when(plan, |member| self.auxiliary.prepare.is_due(member));
-            Box::pin(check_disks_and_upload(plan, etcd, hosts, &self.checked, files, &mut notices))
-                .await?;
+            Box::pin(check_disks_and_upload(
+                plan,
+                None,
+                etcd,
+                hosts,
+                &self.checked,
+                files,
+                &mut notices,
+            ))
+            .await?;
         }
         Box::pin(judge_starts(plan, etcd, &self.checked)).await?;
 

@@ -96,12 +96,28 @@ impl HintCommand {
         flags.into_iter().fold(self.clone(), Self::with)
     }
 
-    /// Returns the subcommand that previews this command, such as `plan` for `apply`. For bare flags, it is inferred
-    /// from the flags.
+    /// Returns the subcommand that previews this command, which is `plan` or `recover` for `apply`. For bare flags, it is
+    /// inferred from the flags.
     pub(crate) fn planner(&self) -> Option<HintSubcommand> {
-        self.verb
-            .map(HintSubcommand::read_only)
-            .or_else(|| self.flags.iter().find_map(HintFlag::planner))
+        let by_flags = self.flags.iter().find_map(HintFlag::planner);
+        match self.verb {
+            Some(HintSubcommand::Apply) => by_flags.or(Some(HintSubcommand::Plan)),
+            verb => verb.or(by_flags),
+        }
+    }
+
+    /// Whether this is a whole command that plans or performs a recovery.
+    pub fn recovers(&self) -> bool {
+        self.verb.is_some() && self.planner() == Some(HintSubcommand::Recover)
+    }
+
+    /// Turns `recover` into `apply`, unless it lacks a flag that tells `apply` to recover.
+    pub(crate) fn applied(mut self) -> Self {
+        let asks_for_recovery = |flag: &HintFlag| flag.planner() == Some(HintSubcommand::Recover);
+        if self.recovers() && self.flags.iter().any(asks_for_recovery) {
+            self.verb = Some(HintSubcommand::Apply);
+        }
+        self
     }
 
     /// Whether the command makes the members match the file, as opposed to upkeep or a recovery.
@@ -144,10 +160,6 @@ impl HintCommand {
 }
 
 impl HintSubcommand {
-    pub(super) fn read_only(self) -> Self {
-        if self == Self::Apply { Self::Plan } else { self }
-    }
-
     pub(crate) fn with(self, flags: impl IntoIterator<Item = HintFlag>) -> HintCommand {
         HintCommand { verb: Some(self), flags: flags.into_iter().collect() }
     }

@@ -182,17 +182,22 @@ impl Hint {
         Self { order: HintOrder::Next, ..self }
     }
 
+    /// Marks the hint's command as accepted, and turns `recover` into the `apply` that performs the same plan.
     pub(crate) fn planned(self) -> Self {
-        Self { check: HintCheckStatus::Planned, ..self }
+        let step = match self.step {
+            HintStep::Run(command) => HintStep::Run(command.applied()),
+            other => other,
+        };
+        Self { step, check: HintCheckStatus::Planned, ..self }
     }
 
-    /// Marks the hint's command as unchecked, and turns `apply` into `plan` so that it changes nothing. Bare flags,
-    /// `doctor` and `backup` are left alone.
+    /// Marks the hint's command as unchecked, and turns `apply` into `plan` or `recover` so that it changes nothing. Bare
+    /// flags, `doctor` and `backup` are left alone.
     pub(crate) fn unchecked(mut self) -> Self {
-        if let HintStep::Run(HintCommand { verb: Some(verb), .. }) = &mut self.step
-            && !matches!(verb, HintSubcommand::Doctor | HintSubcommand::Backup)
+        if let HintStep::Run(command @ HintCommand { verb: Some(_), .. }) = &mut self.step
+            && !matches!(command.verb, Some(HintSubcommand::Doctor | HintSubcommand::Backup))
         {
-            (*verb, self.check) = (verb.read_only(), HintCheckStatus::Unchecked);
+            (command.verb, self.check) = (command.planner(), HintCheckStatus::Unchecked);
         }
         self
     }
@@ -236,6 +241,10 @@ impl Hint {
 
     pub(crate) fn runs(&self, verb: HintSubcommand) -> bool {
         self.command().is_some_and(|command| command.verb == Some(verb))
+    }
+
+    pub(crate) fn recovers(&self) -> bool {
+        self.command().is_some_and(HintCommand::recovers)
     }
 
     /// Renders the hint as it is printed and stored.

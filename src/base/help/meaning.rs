@@ -70,6 +70,8 @@ pub enum HintTask {
     Defer,
     ContinueApply,
     ContinueRestore,
+    /// Save the plan of the refused recovery, and apply that.
+    SaveRecovery,
     PassEndpoints,
 
     // Edits of the file.

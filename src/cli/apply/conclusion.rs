@@ -3,8 +3,9 @@
 use crate::apply::ending::{ApplyEnding, ClusterAfterApply, Shortfall};
 use crate::apply::session::aftermath::Aftermath;
 use crate::base::finding::{Code, Finding};
-use crate::base::help::HintFlag;
+use crate::base::help::{HintCommand, HintFlag, HintSubcommand};
 use crate::base::text::listed;
+use crate::cli::apply::ClusterApply;
 use crate::cli::args::ApplyArgs;
 use crate::cli::console::Console;
 use crate::cli::progress::{ProgressView, in_words};
@@ -25,9 +26,9 @@ pub(super) fn conclude(
     ending: &ApplyEnding,
     progress: &ProgressView,
     machines: &Machines,
-    args: &ApplyArgs,
-    console: Console,
+    apply: ClusterApply<'_>,
 ) -> Result<(), Vec<Finding>> {
+    let console = apply.console;
     let errors = ending.result.as_ref().err().map(Vec::as_slice).unwrap_or_default();
     let is_new = |finding: &&Finding| errors.iter().all(|error| error.code != finding.code);
     let follow_up = progress.final_findings.iter().filter(is_new);
@@ -36,7 +37,7 @@ pub(super) fn conclude(
     let outcome = match &ending.result {
         Ok(outcome) => outcome,
         Err(findings) => {
-            report_stop(plan, ending, findings, progress, args, console);
+            report_stop(plan, ending, findings, progress, apply);
             return Ok(());
         }
     };
@@ -59,7 +60,7 @@ pub(super) fn conclude(
     console.report(&ending.aftermath.warnings);
     print_outcome(plan, outcome, ending, console)?;
     warn_of_the_lost(plan, console);
-    print_new_cluster_id(plan, args, console);
+    print_new_cluster_id(plan, apply);
     Ok(())
 }
 
@@ -69,9 +70,9 @@ fn report_stop(
     ending: &ApplyEnding,
     findings: &[Finding],
     progress: &ProgressView,
-    args: &ApplyArgs,
-    console: Console,
+    apply: ClusterApply<'_>,
 ) {
+    let console = apply.console;
     console.note("");
     if !ending.is_ended_by(Code::InterruptedBySignal) && !ending.is_ended_by(Code::StoppedAsAsked) {
         console.report(findings);
@@ -87,7 +88,7 @@ fn report_stop(
     if let Some(line) = skipped_restarts(&ending.aftermath) {
         console.note(line);
     }
-    say_how_to_continue(plan, progress, ending, args, console);
+    say_how_to_continue(plan, progress, ending, apply);
     if !ending.is_ended_by(Code::StoppedAsAsked) {
         say_how_to_back_out(plan, &ending.aftermath, console);
     }
@@ -159,9 +160,9 @@ fn say_how_to_continue(
     plan: &Plan,
     progress: &ProgressView,
     ending: &ApplyEnding,
-    args: &ApplyArgs,
-    console: Console,
+    apply: ClusterApply<'_>,
 ) {
+    let ClusterApply { args, console, .. } = apply;
     let done = progress.done;
     let all = progress.steps.len();
     let standing = state(plan, ending.aftermath.standing, "may still be running");
@@ -171,9 +172,21 @@ fn say_how_to_continue(
         console.note(format!("   {number:>2}  {step}"));
     }
 
+    // The file must have the new id by the time that the cluster no longer records the recovery as unfinished.
+    if args.recovery.first().is_some() && has_started_new_cluster(plan, done) {
+        print_new_cluster_id(plan, apply);
+    }
     // With a stuck lock, the same command would fail again. The error's hint has the command that works.
     if !ending.is_ended_by(Code::LockOrRecordUnwritable) {
         console.note(format!("To continue: `{}`", next_command(plan, done, args, console)));
+    }
+
+    if args.plan.is_some() && plan.has_step(Op::replaces_cluster) {
+        let command =
+            console.invocation.pasteable(&command_for_file(plan, done), &plan.source.file);
+        console.note(format!(
+            "A saved plan ignores edits of the file. After an edit, run: `{command}`"
+        ));
     }
 
     // A recovery that restarts members may be able to leave one out. A restored cluster starts with only one.
@@ -186,29 +199,41 @@ fn say_how_to_continue(
     }
 }
 
+/// Whether the cluster of a recovery has started after `done` steps. A plan that only finishes one finds it running.
+fn has_started_new_cluster(plan: &Plan, done: usize) -> bool {
+    !plan.is_recovery() || plan.steps.iter().take(done).any(|step| step.op().starts())
+}
+
+/// Builds the command that continues a saved recovery from its topology file.
+fn command_for_file(plan: &Plan, done: usize) -> HintCommand {
+    let recovery = plan.recovery_without(&[]).applied();
+    if recovery.flags.is_empty() && has_started_new_cluster(plan, done) {
+        return HintSubcommand::Apply.into();
+    }
+    recovery
+}
+
 /// Prints the alternatives for a recovery in which `step` cannot start its member.
 fn say_what_to_do_if_start_fails(plan: &Plan, step: &Step, console: Console) {
     let file = &plan.source.file;
     let member = &step.action.member;
     if let Some(edit) = plan.way_back_from_start(step) {
-        let apply = console.invocation.apply_of(file);
+        let start = HintSubcommand::Apply.with([HintFlag::RESTART_ALL]);
         console.note(format!(
-            "If {member} cannot start with the file's settings, {edit}, then run: `{apply} {}`",
-            HintFlag::RESTART_ALL
+            "If {member} cannot start with the file's settings, {edit}, then run: `{}`",
+            console.invocation.pasteable(&start, file)
         ));
     }
 
-    let recover = |flags: &[&str]| {
-        shell_words::join(
-            [&["etcdplan", "recover", "-f", file], flags, &["-o", "recovery.json"]].concat(),
-        )
+    let recover = |lost: Option<HintFlag>| {
+        console.invocation.pasteable(&HintSubcommand::Recover.with(lost).applied(), file)
     };
     // `--lost` is refused for a member that has its data, unless the others have a quorum.
     console.note(if plan.goal().standing().can_lose() > 0 {
-        let recover = recover(&["--lost", member]);
+        let recover = recover(Some(HintFlag::lost(member)));
         format!("If etcd does not start on its data, recover without that member: `{recover}`")
     } else {
-        let recover = recover(&[]);
+        let recover = recover(None);
         format!("If etcd finds its database damaged, move `member/snap/db` to another directory. This command then uses the WAL or another member, or asks for a backup: `{recover}`")
     });
 }
@@ -231,9 +256,9 @@ fn say_how_to_back_out(plan: &Plan, aftermath: &Aftermath, console: Console) {
     match change.way_back(aftermath.standing) {
         Err(why) => console.note(format!("You cannot back out: {why}.")),
         Ok(way) => {
-            let mut words = vec![console.invocation.apply_of(&plan.source.file)];
-            words.extend(way.flags.iter().map(HintFlag::to_string));
-            let (first, command) = (way.instruction(), words.join(" "));
+            let back = HintSubcommand::Apply.with(way.flags.iter().cloned());
+            let command = console.invocation.pasteable(&back, &plan.source.file);
+            let first = way.instruction();
             console.note(format!("To back out, {first}, then run: `{command}`"));
         }
     }
@@ -246,6 +271,19 @@ fn next_command(plan: &Plan, done: usize, args: &ApplyArgs, console: Console) ->
         let left = plan.steps.iter().skip(done).flat_map(|step| ["--restart", &step.action.member]);
         let command = console.invocation.command_line(&["apply"], &["until", "restart"]);
         return format!("{command} {}", shell_words::join(left)).trim_end().to_owned();
+    }
+    // Once the starts of a recovery have brought the quorum back, its flags would refuse the others.
+    if args.recovery.first().is_some()
+        && !plan.has_step(Op::replaces_cluster)
+        && plan.is_recovery()
+        && plan.stages.get(done).is_some_and(|stage| stage.standing().has_quorum())
+    {
+        let left = plan.steps.iter().skip(done).map(|step| HintFlag::restart(&step.action.member));
+        return console.invocation.pasteable(&HintSubcommand::Apply.with(left), &plan.source.file);
+    }
+    // This plan has replaced the record that names the restored backup.
+    if args.recovery.backup.is_some() && !plan.is_recovery() {
+        return console.invocation.pasteable(&HintSubcommand::Apply.into(), &plan.source.file);
     }
     let left_out: &[_] =
         if plan.still_needs_replace(done) { &["until"] } else { &["until", "replace"] };
@@ -280,11 +318,15 @@ fn name_data_left(plan: &Plan, machines: &Machines, console: Console) {
 }
 
 /// Prints the id of a new cluster, which the file does not contain yet.
-pub(super) fn print_new_cluster_id(plan: &Plan, args: &ApplyArgs, console: Console) {
-    let is_unnamed = args.requests.bootstrap && plan.topology.cluster.id.is_none();
+pub(super) fn print_new_cluster_id(plan: &Plan, apply: ClusterApply<'_>) {
+    let ClusterApply { args, wanted, console, .. } = apply;
+    let in_file = wanted.topology.cluster.id;
+    let is_unnamed = args.requests.bootstrap && in_file.is_none();
+    // A plan that finishes a recovery accepts a file that has the id of the lost cluster.
+    let is_outdated = plan.topology.cluster.id.is_some_and(|id| in_file != Some(id));
     let id = match plan.new_cluster() {
         Some(id) => id,
-        None if is_unnamed => plan.base.cluster_id,
+        None if is_unnamed || is_outdated => plan.base.cluster_id,
         None => return,
     };
     console.note(format!("Write the id of the new cluster into the file: `cluster.id: \"{id}\"`"));

@@ -30,6 +30,10 @@ fn apply_all(
     recorder: &'static ResultRecorder,
     console: Console,
 ) -> Result<Exit, Vec<Finding>> {
+    if let Some(flag) = args.recovery.first() {
+        let message = format!("`{flag}` recovers one cluster: name its file, and nothing else");
+        return Err(Code::Usage.error(message).into());
+    }
     check_can_ask(args, console)?;
     let fleet = Fleet::for_rollout(&args.file, args.recursive)?;
     let mut rollout = survey(&fleet, args, console)?;

@@ -12,7 +12,7 @@ use crate::apply::live::Access;
 use crate::apply::phases::Desk;
 use crate::apply::without_run::Consent;
 use crate::backend::journal::{self, Journal};
-use crate::base::finding::{Code, Finding};
+use crate::base::finding::{Code, Finding, Severity};
 use crate::base::text::Text;
 use crate::cli::activity;
 use crate::cli::apply::confirmation::{agrees, check_was_confirmed, confirm};
@@ -21,7 +21,8 @@ use crate::cli::args::PlanOutputFormat;
 use crate::cli::console::Console;
 use crate::cli::output::print;
 use crate::cli::progress::ProgressView;
-use crate::cli::recover::saved_backup;
+use crate::cli::recover::request::saved_backup;
+use crate::diagnosis::unfinished::UnfinishedApply;
 use crate::drivers::Machines;
 use crate::etcd::Cluster;
 use crate::evidence::hosts::HostSection;
@@ -34,11 +35,13 @@ pub(super) struct Terminal<'a> {
     shown: Option<Plan>,
     /// The view of the run, once that has begun.
     pub(super) progress: Option<ProgressView>,
+    /// A half-done restore that the plan of a recovery leaves as it is.
+    pub(super) unfinished_restore: Option<UnfinishedApply>,
 }
 
 impl<'a> Terminal<'a> {
     pub(super) const fn new(apply: ClusterApply<'a>) -> Self {
-        Self { apply, shown: None, progress: None }
+        Self { apply, shown: None, progress: None, unfinished_restore: None }
     }
 }
 
@@ -90,6 +93,9 @@ impl Desk for Terminal<'_> {
         });
 
         let shown = self.shown.insert(plan.as_checked(warnings, hosts));
+        if let Some(unfinished) = &self.unfinished_restore {
+            unfinished.report_in(&mut shown.findings, Severity::Warning);
+        }
         // The plans of several clusters were printed together. One is repeated only if it has a new finding.
         let is_known = |known| shown.findings.iter().all(|finding| finding.is_among(known));
         if confirmed.is_some_and(is_known) && shown.applyable && !args.verbose {

@@ -10,14 +10,38 @@ use crate::cli::args::{ChangeRequestFlags, HostFlags, TextOrJson, recovery};
 use crate::cli::connection::ConnectionFlags;
 use crate::evidence::reviewed_scope::CHANGE_ID_LENGTH;
 
+/// The arguments that conflict with the flags of a recovery, which is planned from one file and always reads the hosts.
+const NOT_WITH_RECOVERY: [&str; 14] = [
+    "plan",
+    "recursive",
+    "refresh",
+    "no_refresh",
+    "restart",
+    "reboot",
+    "replace",
+    "defragment",
+    "if_free",
+    "free_space",
+    "trust",
+    "bootstrap",
+    "downgrade",
+    "destroy",
+];
+
 #[derive(Clone, Debug, Args)]
 #[command(group(ArgGroup::new("what").required(true)))]
+#[command(mut_args = |arg| match arg.get_id().as_str() {
+    "lost" | "disk" | "backup" | "foreign_backup" | "in_place" => arg.conflicts_with_all(NOT_WITH_RECOVERY),
+    "etcdutl" => arg.conflicts_with_all(NOT_WITH_RECOVERY).requires("backup"),
+    _ => arg,
+})]
 #[command(after_help = cstr!("\
 <bold,green>Examples:</>
   etcdplan apply prod.plan.json              apply a saved plan
   etcdplan apply -f prod.yaml                create a plan, confirm it, and apply it
   etcdplan apply -f prod.yaml --until 3      stop after the third step
   etcdplan apply -f staging -f prod          apply two directories, one cluster at a time
+  etcdplan apply -f prod.yaml --lost infra1 --lost infra2    recover from a lost quorum
 
 With several clusters, the run stops at the first one that is not healthy.
 Ctrl-C stops after the current step. Run the same command again to continue.
@@ -81,6 +105,8 @@ pub(crate) struct ApplyArgs {
     /// Skip the check that all members have the same data
     #[arg(long, help_heading = "Overrides")]
     pub no_verify: bool,
+    #[command(flatten)]
+    pub recovery: recovery::RecoveryFlags,
     /// Confirm non-interactively that this member is permanently lost
     #[arg(long, value_name = "NAME", help_heading = "Recovery")]
     pub confirm_lost: Vec<String>,

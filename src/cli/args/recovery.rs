@@ -1,4 +1,4 @@
-//! The arguments of `recover`, `inspect` and `salvage`.
+//! The arguments of a recovery, and of `inspect` and `salvage`.
 
 use std::env;
 use std::path::PathBuf;
@@ -14,12 +14,34 @@ use crate::cli::connection::ConnectionFlags;
 <bold,green>Examples:</>
   etcdplan recover -f prod.yaml --lost infra1 --lost infra2 -o recovery.json
   etcdplan recover -f prod.yaml --backup night.db --allow-outage -o recovery.json
-  etcdplan apply recovery.json"))]
+  etcdplan apply recovery.json
+
+To plan and perform a recovery in one command, pass these flags to `apply -f`."))]
 pub(in crate::cli) struct RecoverArgs {
     /// Topology file
     #[arg(short, long)]
     pub file: PathBuf,
-    /// Member that is permanently lost and will never start again. Can be repeated
+    /// Save the recovery plan to this file for `apply`
+    #[arg(short, long, value_name = "PLAN")]
+    pub out: Option<PathBuf>,
+    /// Allow a cluster with quorum to be stopped and rolled back to `--backup`
+    #[arg(long, requires = "backup", help_heading = "Overrides")]
+    pub allow_outage: bool,
+    #[command(flatten)]
+    pub output: OutputFlags,
+    #[command(flatten)]
+    pub recovery: RecoveryFlags,
+    #[command(flatten)]
+    pub host_program: HostProgramFlag,
+    #[command(flatten)]
+    pub connection: ConnectionFlags,
+}
+
+/// The flags of `recover` and `apply -f` that say what is lost, and what to recover from.
+#[derive(Clone, Debug, Args)]
+#[command(next_help_heading = "Recovery")]
+pub(crate) struct RecoveryFlags {
+    /// Recover without this member, which is permanently lost. Can be repeated
     #[arg(long, value_name = "NAME")]
     pub lost: Vec<String>,
     /// File containing `etcdplan inspect` output from this member's host. Can be repeated
@@ -28,11 +50,6 @@ pub(in crate::cli) struct RecoverArgs {
     /// Restore this backup instead of the newest surviving data
     #[arg(long, value_name = "FILE")]
     pub backup: Option<PathBuf>,
-    /// Allow a cluster with quorum to be stopped and rolled back to `--backup`
-    #[arg(long, requires = "backup", help_heading = "Overrides")]
-    pub allow_outage: bool,
-    #[command(flatten)]
-    pub host_program: HostProgramFlag,
     /// Accept a backup from another cluster and ignore its member list
     #[arg(long, requires = "backup", help_heading = "Overrides")]
     pub foreign_backup: bool,
@@ -42,13 +59,19 @@ pub(in crate::cli) struct RecoverArgs {
     /// Restart the surviving member as a single-member cluster instead of restoring to a new cluster
     #[arg(long, conflicts_with = "backup")]
     pub in_place: bool,
-    /// Save the recovery plan to this file for `apply`
-    #[arg(short, long, value_name = "PLAN")]
-    pub out: Option<PathBuf>,
-    #[command(flatten)]
-    pub output: OutputFlags,
-    #[command(flatten)]
-    pub connection: ConnectionFlags,
+}
+
+impl RecoveryFlags {
+    /// Returns the first flag that makes `apply -f` recover, if one is given.
+    pub(in crate::cli) fn first(&self) -> Option<&'static str> {
+        let flags = [
+            (!self.lost.is_empty(), "--lost"),
+            (self.backup.is_some(), "--backup"),
+            (self.in_place, "--in-place"),
+            (!self.disk.is_empty(), "--disk"),
+        ];
+        flags.into_iter().find_map(|(is_given, flag)| is_given.then_some(flag))
+    }
 }
 
 #[derive(Clone, Debug, Args)]

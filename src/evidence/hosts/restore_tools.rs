@@ -166,7 +166,7 @@ impl HostFacts {
             let message = format!("this etcdplan cannot run on `{host}`, which a recovery needs");
             Code::HostCannotRunEtcdplan.warning(message)
                 .detail(format!("it was built for {OS} on {ARCH}, and the host runs linux on {needed}"))
-                .help("get a build for that host before an outage, and name it in `ETCDPLAN_HOST_PROGRAM` or with `recover --host-program FILE`")
+                .help("get a build for that host before an outage, and name it in `ETCDPLAN_HOST_PROGRAM` or with `--host-program FILE`")
         })
     }
 }

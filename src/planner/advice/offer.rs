@@ -20,7 +20,7 @@ impl HintRequest {
     /// operator, such as a name or a backup.
     pub(super) fn new(command: &HintCommand, advisor: HintChecker<'_>) -> Option<Self> {
         let base = advisor.request;
-        let request = match command.verb {
+        let request = match command.verb.and(command.planner()) {
             None => base.clone(),
             Some(HintSubcommand::Plan | HintSubcommand::Apply) => {
                 base.for_other_task(PlanTask::default())

@@ -110,8 +110,7 @@ impl<'a> RemedyWriter<'a> {
         let nested = RemedyWriter { pending, depth: self.depth + 1, ..self };
         let without_lost = self.without_lost_members(command, obstacles);
 
-        let is_nested_recovery =
-            self.depth > 0 && hint.runs(HintSubcommand::Recover) && plan.steps.is_empty();
+        let is_nested_recovery = self.depth > 0 && hint.recovers() && plan.steps.is_empty();
         let explains_itself = is_plain_recovery(hint) || is_nested_recovery;
         if self.checker.is_refused && explains_itself && obstacles.len() > 1 {
             // In one list, the remedies of several refusals would not show which member each is for.
@@ -130,8 +129,7 @@ impl<'a> RemedyWriter<'a> {
 
             for mut remedy in remedies_for(command, obstacle) {
                 // Any other remedy only clears the way for the command.
-                leads_on |=
-                    remedy.step == HintStep::ChangeFlags || remedy.runs(HintSubcommand::Recover);
+                leads_on |= remedy.step == HintStep::ChangeFlags || remedy.recovers();
                 let declares_lost = !lost_members(&remedy).is_empty();
                 if let HintStep::Run(added @ HintCommand { verb: None, .. }) = &mut remedy.step {
                     *added = command.with_all(mem::take(&mut added.flags));
@@ -192,7 +190,7 @@ impl<'a> RemedyWriter<'a> {
         };
         let offered = obstacles.iter().flat_map(|it| &it.help).flat_map(lost_members);
         let lost: BTreeSet<_> = offered.filter(|name| !answers(name)).collect();
-        if lost.is_empty() || command.verb != Some(HintSubcommand::Recover) {
+        if lost.is_empty() || !command.recovers() {
             return None;
         }
 

@@ -14,6 +14,7 @@ mod force_new_cluster;
 mod half_done;
 pub(crate) mod loss;
 pub(crate) mod lost_members;
+pub(crate) mod repeated;
 mod restart;
 mod restore;
 mod roll_back;
@@ -40,6 +41,7 @@ use crate::safety::Limits;
 
 use blockers::{ALWAYS, a_quorum_lives, check, data_is_of_another_cluster};
 use roll_back::a_majority_is_out_of_reach;
+pub(crate) use roster::serving;
 use roster::{Roster, RosterEntry, forget_other_clusters, identified};
 use warnings::who_was_a_member;
 

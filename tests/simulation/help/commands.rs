@@ -34,6 +34,9 @@ impl Reader<'_> {
 /// `plan` counts as `apply`, which the operator runs after reading the plan.
 pub fn whole_command(command: &HintCommand) -> Option<Command> {
     match command.verb? {
+        HintSubcommand::Apply if command.recovers() => {
+            Some(Command::Recover(flags_of(command)?.with(Switch::AtOnce)))
+        }
         HintSubcommand::Plan | HintSubcommand::Apply => flags_of(command).map(Command::Apply),
         HintSubcommand::Recover => flags_of(command).map(Command::Recover),
         HintSubcommand::Doctor | HintSubcommand::Backup => None,

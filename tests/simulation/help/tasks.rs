@@ -6,7 +6,7 @@ use crate::help::chores::Chore;
 use crate::help::commands::{map_flags, members_in};
 use crate::help::edits::{self, voters};
 use crate::help::reading::Reader;
-use crate::story::{Command, FaultKind, File, Flags, MINORS, TlsSection};
+use crate::story::{Command, FaultKind, File, Flags, MINORS, Switch, TlsSection};
 use crate::world::{HEARTBEAT, QUOTA, in_effect};
 
 /// The effect of one task.
@@ -33,6 +33,10 @@ impl Reader<'_> {
             HintTask::Run(command) => run(self.typed(command)),
             HintTask::LeaveOutLost(name) => run(map_flags(self.command, |mut flags| {
                 flags.lost.retain(|lost| lost != name);
+                flags
+            })),
+            HintTask::SaveRecovery => run(map_flags(self.command, |mut flags| {
+                flags.switches.retain(|switch| *switch != Switch::AtOnce);
                 flags
             })),
             HintTask::ContinueApply => self

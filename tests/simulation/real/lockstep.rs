@@ -38,9 +38,12 @@ pub struct Lockstep {
 
 impl Lockstep {
     pub fn new(story: &Story) -> Self {
+        let mut life = Life::new(story);
+        // A real `apply` recovers only with a flag that says so, and a story leaves `--lost` to the operator.
+        life.saves_recoveries = true;
         Self {
             desk: RealLife::new(story),
-            life: Life::new(story),
+            life,
             parted: None,
             compared: 0,
             struck: 0,

@@ -279,7 +279,7 @@ impl RemedyPlanner<'_> {
     }
 
     fn add_recovery(&self, finding: &mut Finding, first: &MemberFault) {
-        if finding.help.iter().any(|hint| hint.runs(HintSubcommand::Recover)) {
+        if finding.help.iter().any(Hint::recovers) {
             return;
         }
 
@@ -298,7 +298,7 @@ impl RemedyPlanner<'_> {
         let unread: Vec<_> =
             self.all.iter().filter(|(_, it)| it.cause.is_of_unread_host()).collect();
         if unread.is_empty() {
-            let hint = Hint::new("plan the recovery, without the members whose data was not found");
+            let hint = Hint::new("recover without the members whose data was not found");
             return then(finding, &self.projected, hint.run(command));
         }
 
@@ -322,7 +322,7 @@ impl RemedyPlanner<'_> {
         };
         let hint = HintPremise::UnreadHostsAreLost
             .when(format!("only if you have lost {lost} permanently"));
-        self.projected.offer(finding, hint.say("plan a recovery").run(command));
+        self.projected.offer(finding, hint.say("recover the cluster").run(command));
     }
 
     /// Offers to cancel an unfinished join, because a member that was added by mistake can be removed without loss.

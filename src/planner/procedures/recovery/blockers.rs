@@ -107,7 +107,13 @@ fn how_to_restore_beside(roster: &Roster<'_>, member: &LiveMember, finding: Find
     )
 }
 
+/// Refuses a misspelled `--lost`. The only voter of a begun recovery no longer lists the lost members, and the same
+/// command must still start it.
 fn a_lost_name_is_unknown(roster: &Roster<'_>) -> Vec<Finding> {
+    if roster.members.iter().filter(|entry| entry.votes()).count() == 1 {
+        return Vec::new();
+    }
+
     let names: Vec<&str> = roster.members.iter().map(|entry| &*entry.name).collect();
     let unknown = roster.survey.lost.iter().filter(|name| !names.contains(&&***name));
     let finding = |name: &Name| {

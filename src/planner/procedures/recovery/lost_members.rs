@@ -103,7 +103,7 @@ fn may_hang(plan: &Plan, member: &LiveMember, host: &OldHost, url: &Url) -> Find
         .help("if that is its etcd: stop and disable it, or power its host off, and run this again")
         .help(
             Hint::new(format!(
-                "if a proxy or another machine has that address: run `echo null > gone.json`, and add `{disk}` to `recover`"
+                "if a proxy or another machine has that address: run `echo null > gone.json`, and add `{disk}`"
             ))
             .changes_flags(),
         )

@@ -6,6 +6,7 @@ use crate::cluster::member::{ClusterId, Name, Role, first_member};
 use crate::cluster::observation::Observation;
 use crate::cluster::op::{Op, Origin};
 use crate::cluster::survey::DiskState;
+use crate::evidence::disks::HostStates;
 use crate::evidence::remains::{RecoveryEvidence, Revisions};
 use crate::plan::caveats::Caveat;
 use crate::plan::diff::ChangeKind;
@@ -55,7 +56,7 @@ pub(super) fn propose(
     plan.base = roll_back::as_it_serves(plan.base.clone(), serving);
 
     let mut wanted = plan.topology.clone();
-    let left_out = leave_out(&mut wanted, roster, &seed.name);
+    let left_out = leave_out(&mut wanted, roster.hosts, |entry| entry.name == seed.name);
     plan.changes = changes(roster, |entry| match (wanted.member(&entry.name), &entry.listed) {
         _ if entry.name == seed.name => {
             (ChangeKind::Restart, "it is the first member of the new cluster")
@@ -184,24 +185,28 @@ fn new_cluster(
 }
 
 /// Drops the entries that cannot join now from the topology, since the cluster must not wait for them. Returns a
-/// warning for each.
-fn leave_out(topology: &mut Topology, roster: &Roster<'_>, first: &Name) -> Vec<(Name, Finding)> {
+/// warning for each. An entry that `is_member` stays.
+pub(super) fn leave_out(
+    topology: &mut Topology,
+    hosts: &HostStates,
+    is_member: impl Fn(&MemberSpec) -> bool,
+) -> Vec<(Name, Finding)> {
     let (mut warnings, mut has_learner) = (Vec::new(), false);
-    topology.members.retain(|MemberSpec { name, role, .. }| {
+    topology.members.retain(|entry @ MemberSpec { name, role, .. }| {
         let because = |why| Code::MemberJoinsLater.warning(format!("`{name}` does not join: {why}"));
-        if name == first {
+        if is_member(entry) {
             return true;
-        } else if roster.hosts.unreachable.contains(name) {
+        } else if hosts.unreachable.contains(name) {
             let help =
                 HintPremise::Later.say("after the recovery, repair each lost host or replace its entry in the file, then").run(HintSubcommand::Plan);
             warnings.push((name.clone(), because("its host cannot be reached").help(help)));
-        } else if roster.hosts.unreadable.contains(name) {
+        } else if hosts.unreadable.contains(name) {
             let warning = because("its host is up, but could not be inspected")
                 .detail("etcdplan does not stop the etcd on that host, which has the old cluster's data")
                 .help("before the recovery, stop and disable that etcd yourself");
             let help = HintPremise::Later.say("after the recovery, repair that host, then").run(HintSubcommand::Plan);
             warnings.push((name.clone(), warning.help(help)));
-        } else if roster.hosts.awaiting_kubeadm.contains(name) {
+        } else if hosts.awaiting_kubeadm.contains(name) {
             let help = HintPremise::Later.say("after the recovery, this prints the commands for that").run(HintSubcommand::Apply);
             warnings.push((name.clone(), because("its host needs `kubeadm join`").help(help)));
         } else if *role == Role::Learner && has_learner {

@@ -2,19 +2,13 @@
 
 use crate::base::finding::{Code, Finding};
 use crate::cluster::member::Health;
-use crate::cluster::observation::{Disturbance, LiveMember, Observation};
+use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::quorum::Standing;
-use crate::planner::procedures::recovery::roster::{Roster, RosterEntry, is_in_file};
+use crate::planner::procedures::recovery::roster::{Roster, RosterEntry, serving};
 
 /// Returns the live cluster that a backup would replace, if it has a quorum and is the one that the file describes.
 pub(super) fn cluster_to_give_up<'a>(roster: &Roster<'a>) -> Option<&'a Observation> {
-    let live = roster.survey.live.as_ref()?;
-    let has_backup = roster.survey.backup.is_some();
-    let serves = |member: &LiveMember| {
-        member.health == Health::Healthy && is_in_file(roster.topology, member)
-    };
-    let is_one = live.disturbance(Disturbance::SecondCluster).is_none();
-    (has_backup && is_one && live.voters().any(serves)).then_some(live)
+    serving(roster.topology, roster.survey).filter(|_| roster.survey.backup.is_some())
 }
 
 /// Refuses a rollback that cannot stop a majority of the voters, which could keep serving alongside the restored

@@ -6,7 +6,7 @@ use crate::base::finding::{Code, Finding};
 use crate::base::url::Urls;
 use crate::base::version::Version;
 use crate::cluster::member::{ClusterId, Health, MemberId, Name, Role, first_member};
-use crate::cluster::observation::{LiveMember, Observation};
+use crate::cluster::observation::{Disturbance, LiveMember, Observation};
 use crate::cluster::quorum::Standing;
 use crate::cluster::survey::{Disk, DiskState, ListedMember, Survey};
 use crate::evidence::disks::HostStates;
@@ -231,6 +231,15 @@ fn outside(
     let outside =
         outside.filter(|member| list.member(member.id).is_none() && !is_in_file(topology, member));
     outside.map(|member| (member.id, member)).collect()
+}
+
+/// Returns the cluster that the file describes, if it has a quorum.
+pub(crate) fn serving<'a>(topology: &Topology, survey: &'a Survey) -> Option<&'a Observation> {
+    let live = survey.live.as_ref()?;
+    let serves =
+        |voter: &LiveMember| voter.health == Health::Healthy && is_in_file(topology, voter);
+    let is_one = live.disturbance(Disturbance::SecondCluster).is_none();
+    (is_one && live.voters().any(serves)).then_some(live)
 }
 
 /// Whether an entry of the file has one of the member's peer URLs.

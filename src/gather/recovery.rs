@@ -1,0 +1,60 @@
+//! Plans what `apply -f` does with the flags of a recovery: that recovery, or what an earlier run has left of it.
+
+use crate::backend::keys::last_apply;
+use crate::backend::{Etcd, HostOperations};
+use crate::base::finding::Finding;
+use crate::evidence::recording::Recording;
+use crate::gather::planning::{plan_live, plan_recovery};
+use crate::host_checks::verdict::HostCheck;
+use crate::plan::Plan;
+use crate::planner::plan_or_fetch::EvidenceFlags;
+use crate::planner::procedures::recovery::repeated::{self, RecoveredCluster};
+use crate::planner::procedures::recovery::serving;
+use crate::planner::request::{PlanRequest, PlanTask};
+use crate::topology::TopologyFile;
+
+/// A plan for `apply -f`, with what it was made from.
+#[derive(Debug)]
+pub struct FilePlan {
+    /// The plan, accepted or refused.
+    pub plan: Plan,
+    /// The file that the cluster matches afterwards.
+    pub file: TopologyFile,
+    /// The request that the plan answers.
+    pub request: PlanRequest,
+    /// The check of the plan's hosts.
+    pub hosts: HostCheck,
+}
+
+/// Plans a recovery from the `recording` of its remains, as `recover` does. If the cluster has its quorum back, plans
+/// only the members that it still lacks.
+pub async fn plan_recovery_or_rest(
+    file: &TopologyFile,
+    recording: Recording,
+    request: &PlanRequest,
+    flags: EvidenceFlags,
+    cluster: &impl Etcd,
+    hosts: &mut impl HostOperations,
+) -> Result<FilePlan, Vec<Finding>> {
+    let remains = &recording.evidence.remains;
+    if let Some(live) = serving(file, &remains.survey)
+        && let intent = last_apply::intent_or_restore(cluster, live).await
+        && let Some(recovered) = RecoveredCluster::new(file, remains, live, intent.as_ref())
+    {
+        // `--allow-outage` was given for the restore, and does not carry over.
+        let request = request.for_other_task(PlanTask::default());
+        let (plan, hosts) =
+            Box::pin(plan_live(&recovered.file, &request, flags, cluster, hosts)).await?;
+        return Ok(FilePlan {
+            plan: recovered.restrict(plan),
+            file: recovered.file,
+            request,
+            hosts,
+        });
+    }
+
+    // This refusal comes first, because the hints of the others lead towards the restore.
+    repeated::check_backup(remains)?;
+    let (plan, hosts) = plan_recovery(file, recording, request, flags, cluster, hosts).await?;
+    Ok(FilePlan { plan, file: file.clone(), request: request.clone(), hosts })
+}

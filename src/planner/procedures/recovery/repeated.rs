@@ -1,0 +1,124 @@
+//! What `apply -f` may do with the flags of a recovery, given that the same command line may have run before: a moment
+//! ago, or in an earlier outage.
+//!
+//! A saved plan restores only once, because it names the cluster that it creates. A command line names none. So it only
+//! finishes a cluster that has a quorum, and restores a backup only over the cluster that the backup was taken from.
+
+use crate::base::finding::{Code, Finding};
+use crate::base::help::{Hint, HintPremise, HintSubcommand, HintTask};
+use crate::cluster::action::Action;
+use crate::cluster::member::{MemberId, Role};
+use crate::cluster::observation::Observation;
+use crate::cluster::op::{Op, Origin};
+use crate::cluster::survey::{Backup, DiskState, Survey};
+use crate::evidence::intent::Intent;
+use crate::evidence::remains::RecoveryEvidence;
+use crate::plan::Plan;
+use crate::plan::diff::{Change, ChangeKind};
+use crate::planner::procedures::recovery::restore::leave_out;
+use crate::topology::{MemberSpec, TopologyFile};
+
+/// A cluster that has a quorum, and so needs at most the members that its recovery has yet to add.
+pub(crate) struct RecoveredCluster {
+    /// The file as the recovery reads it: without the ids of the lost cluster, and the entries that cannot join now.
+    pub file: TopologyFile,
+    /// A warning for each of those entries.
+    left_out: Vec<Finding>,
+    /// Whether the cluster has recorded that a recovery created it, and has not finished.
+    is_unfinished: bool,
+}
+
+impl RecoveredCluster {
+    /// Describes the `live` cluster, whose unfinished apply has this `intent`. Returns `None` if the operator asks for a
+    /// backup that is not known to be restored already.
+    pub(crate) fn new(
+        file: &TopologyFile,
+        remains: &RecoveryEvidence,
+        live: &Observation,
+        intent: Option<&Intent>,
+    ) -> Option<Self> {
+        let mut ops = intent.iter().flat_map(|intent| &intent.steps).map(Action::op);
+        let restore = ops.find(|op| op.replaces_cluster());
+        let has_restored = |backup: &Backup| {
+            matches!(restore, Some(Op::Restore { from: Origin::Backup { sha256, .. }, .. })
+                if *sha256 == backup.sha256)
+        };
+        if !remains.survey.backup.as_ref().is_none_or(has_restored) {
+            return None;
+        }
+
+        let mut file = file.clone();
+        if let Some(lost) = intent.filter(|_| restore.is_some()).map(|intent| &intent.base) {
+            if file.cluster.id == Some(lost.cluster_id) {
+                file.cluster.id = Some(live.cluster_id);
+            }
+            for entry in &mut file.members {
+                entry.id.take_if(|id| lost.member(*id).is_some() && live.member(*id).is_none());
+            }
+        }
+
+        let is_member = |entry: &MemberSpec| {
+            live.members.iter().any(|member| member.peer_urls.shares_any(&entry.peer_urls))
+        };
+        let left_out = leave_out(&mut file, &remains.hosts, is_member);
+        let left_out = left_out.into_iter().map(|(_, warning)| warning).collect();
+        Some(Self { file, left_out, is_unfinished: restore.is_some() })
+    }
+
+    /// Takes the ordinary plan for [`Self::file`], and refuses it if it does more than finish a recovery.
+    pub(crate) fn restrict(&self, plan: Plan) -> Plan {
+        let is_voter = |change: &Change| plan.live(change).is_some_and(|it| it.role == Role::Voter);
+        let adds_members = plan.has_step(|op| matches!(op, Op::AddLearner { .. } | Op::Promote));
+        let is_finishing = adds_members || self.is_unfinished;
+        // The corrected file may have other settings for the members that run, or another host for a learner.
+        let is_foreign = |change: &&Change| match change.kind {
+            ChangeKind::Keep | ChangeKind::Add => false,
+            ChangeKind::Restart => !is_finishing,
+            _ => !is_finishing || is_voter(change),
+        };
+        let foreign = plan.changes.iter().filter(is_foreign);
+        let foreign: Vec<_> =
+            foreign.map(|it| format!("the file would {} {}", it.kind, it.member)).collect();
+
+        // A plan without steps would say that the cluster has the members of the file.
+        let only_leaves_out = !plan.needs_run() && !self.left_out.is_empty();
+        let verdict = if foreign.is_empty() && !only_leaves_out {
+            Code::RecoveryNotNeeded
+                .warning("the cluster has a quorum, so this plan only applies the file")
+        } else {
+            Code::MayHaveQuorum
+                .refusal("the cluster has a quorum, so there is nothing to recover")
+                .details(foreign)
+                .help(Hint::new("use an ordinary plan").run(HintSubcommand::Plan).unchecked())
+        };
+        self.left_out.iter().cloned().chain([verdict]).fold(plan, Plan::with_finding)
+    }
+}
+
+/// Refuses to restore a backup over a cluster that has none of its members. A restore gives every member a new id, so
+/// that cluster may have come from this very backup, and have accepted writes since.
+pub(crate) fn check_backup(remains: &RecoveryEvidence) -> Result<(), Finding> {
+    let Some(backup) = &remains.survey.backup else { return Ok(()) };
+    let current = current_members(&remains.survey_before_restore());
+    if current.is_empty() || backup.members.iter().any(|member| current.contains(&member.id)) {
+        return Ok(());
+    }
+
+    let keep = HintPremise::OtherGoal.when("to keep the cluster's data, and only apply the file");
+    let again = "to restore it anyway, save a plan: replace `apply` with `recover -o restore.json`";
+    Err(Code::MayRepeatRestore
+        .refusal("the cluster may already have been restored from this backup")
+        .detail("none of its members is known to be in the backup")
+        .detail("another restore would lose all writes since then")
+        .help(keep.run(HintSubcommand::Plan).unchecked())
+        .help(HintPremise::Goal.say(again).asks(HintTask::SaveRecovery).changes_flags()))
+}
+
+/// The members that answer or have their data in place. If there are none, those whose data a restore has renamed.
+fn current_members(survey: &Survey) -> Vec<MemberId> {
+    let (renamed, in_place): (Vec<_>, Vec<_>) =
+        survey.disks().partition(|disk| disk.state == DiskState::PutAside);
+    let live = survey.live.iter().flat_map(|live| &live.members).map(|member| member.id);
+    let current: Vec<_> = in_place.iter().map(|disk| disk.member).chain(live).collect();
+    if current.is_empty() { renamed.iter().map(|disk| disk.member).collect() } else { current }
+}

@@ -1,0 +1,47 @@
+//! `apply -f` with the flags of a recovery. `tests/simulation/recoveries.rs` repeats it after every step.
+
+use support::Program;
+
+use crate::changes::Stage;
+
+const RECOVER: &str = "apply -f test.yaml --lost m3 --lost m4 --yes";
+const CONFIRMED: &str = "--confirm-lost m3 --confirm-lost m4";
+
+/// Three members run, and the file has these `members` and the cluster's id.
+fn with_file(members: &str) -> Stage {
+    let stage = Stage::new(&Program::all().pop().unwrap(), "m2 m3 m4");
+    stage.write(members);
+    stage.write_cluster_id();
+    stage
+}
+
+#[test]
+fn the_same_command_finishes_a_recovery_with_the_id_of_the_lost_cluster() {
+    let stage = with_file("m2 m5 m6");
+    assert!(stage.run(&format!("{RECOVER} {CONFIRMED}"), 3).contains("[E0480]"));
+
+    stage.kill(&["m2", "m3", "m4"]);
+    assert!(stage.run(RECOVER, 64).contains(CONFIRMED));
+    let stopped = stage.run(&format!("{RECOVER} {CONFIRMED} --until 3"), 0);
+    assert!(stopped.contains("cluster.id: ") && stopped.contains("To continue: "), "{stopped}");
+
+    let rest = stage.run(RECOVER, 0);
+    assert!(rest.contains("[W0594]") && rest.contains("2 added"), "{rest}");
+    assert!(rest.contains("cluster.id: "), "{rest}");
+    assert!(stage.run(RECOVER, 3).contains("[E0201]"));
+}
+
+#[test]
+fn a_rollback_is_repeated_only_by_a_saved_plan() {
+    let stage = with_file("m2 m3 m4");
+    stage.run("backup -f test.yaml backups", 0);
+    let backup = stage.folder.path().join("backups").read_dir().unwrap().next().unwrap().unwrap();
+    let flags = format!("-f test.yaml --backup {} --allow-outage", backup.path().display());
+    assert!(stage.run(&format!("recover {flags}"), 0).contains("To recover: "));
+    stage.run(&format!("apply {flags} --yes --until 8"), 0);
+    assert!(stage.run(&format!("apply {flags} --yes"), 0).contains("[W0594]"));
+
+    stage.write("m2 m3 m4");
+    assert!(stage.run(&format!("apply {flags} --yes"), 3).contains("[E0595]"));
+    assert!(stage.run(&format!("recover {flags}"), 0).contains("-o recovery.json"));
+}

@@ -1,0 +1,81 @@
+//! `apply -f` with the flags of a recovery, and what the same command line does when it runs again.
+
+use crate::guards::last_output;
+
+const OUTAGE: &str = "cluster m1 m2 m3 version=3.6 driver=process\n\
+                      backup\n\
+                      vanish 2\n\
+                      vanish 3\n\
+                      file m1 m4 m5 version=3.6";
+
+fn after_outage(lines: &str) -> String {
+    last_output(&format!("{OUTAGE}\n{lines}"))
+}
+
+#[test]
+fn the_same_command_continues_after_every_step_and_restores_once() {
+    for flags in ["", "--in-place", "--backup"] {
+        let recover = format!("recover --at-once --lost m2,m3 {flags}");
+        for until in 1..=6 {
+            let story = format!("{recover} --until {until}\n{recover}");
+            let mut printed = after_outage(&story);
+            // Once the survivor has dropped the others, a recovery only starts it.
+            if flags == "--in-place" && until == 2 {
+                assert!(printed.contains("E0534") && printed.ends_with("code 5"), "{printed}");
+                printed = after_outage(&format!("{story}\n{recover}"));
+            }
+            assert!(
+                printed.contains("promote m5") && printed.ends_with("exit code 0"),
+                "{printed}"
+            );
+            // The first member starts in the fourth step at the latest.
+            assert!(until < 4 || printed.contains("W0594"), "{printed}");
+        }
+    }
+}
+
+#[test]
+fn a_finished_recovery_is_not_repeated() {
+    let printed = after_outage("recover --at-once --lost m2,m3\nrecover --at-once --lost m2,m3");
+    assert!(printed.contains("W0594") && printed.ends_with("exit code 0"), "{printed}");
+    assert!(!printed.contains("m1"), "{printed}");
+}
+
+#[test]
+fn the_rest_of_a_recovery_takes_the_corrected_file() {
+    let printed = after_outage(
+        "recover --at-once --lost m2,m3 --until 5\n\
+         file m1 m6 m5 version=3.6\n\
+         recover --at-once --lost m2,m3",
+    );
+    assert!(printed.contains("promote m6") && printed.ends_with("exit code 0"), "{printed}");
+}
+
+#[test]
+fn a_cluster_with_a_quorum_loses_no_voter_and_restarts_none() {
+    for edit in ["m1 m2 m4 version=3.6", "m1 m2 m3 version=3.6 heartbeat=150"] {
+        let printed = last_output(&format!(
+            "cluster m1 m2 m3 version=3.6 driver=process\nfile {edit}\nrecover --at-once --lost m3"
+        ));
+        assert!(printed.contains("E0480") && printed.ends_with("exit code 3"), "{printed}");
+    }
+}
+
+#[test]
+fn a_backup_is_not_restored_over_the_cluster_that_came_from_it() {
+    let restore = "recover --at-once --backup --allow-outage";
+    for since in ["status", "crash 4\ncrash 5", "crash 1\ncrash 4\ncrash 5"] {
+        let printed = after_outage(&format!("{restore}\n{since}\n{restore}"));
+        assert!(printed.contains("E0595") && printed.ends_with("exit code 3"), "{printed}");
+    }
+
+    let printed = after_outage(&format!("{restore}\n{restore}\nhelp"));
+    assert!(printed.contains("restore m") && printed.ends_with("exit code 0"), "{printed}");
+}
+
+#[test]
+fn the_command_of_an_earlier_outage_is_refused_in_the_next() {
+    let recover = "recover --at-once --lost m2,m3";
+    let printed = after_outage(&format!("{recover}\noff 4\noff 5\n{recover}"));
+    assert!(printed.contains("E0482") && printed.ends_with("exit code 3"), "{printed}");
+}
