@@ -72,6 +72,8 @@ prepare_create() {
 prepare_dead() {
   retry etcdctl '1 2 3' move-leader "$(etcdctl 1 endpoint status | cut -d , -f 2 | tr -d ' ')"
   write_topology 1 2 4
+  # If its connections stayed open, etcdplan would first wait until they had been silent for 5 s.
+  "$machines/hosts" in 3 systemctl stop etcd
   "$machines/hosts" off 3
   sleep 8
 }

@@ -191,6 +191,11 @@ pub trait Etcd: Clock + Sized {
     /// not polled.
     fn is_silent(&self, member: &LiveMember) -> impl Future<Output = bool>;
 
+    /// Calls `tell` with the members that an observation asks, before that observation has ended. Never returns.
+    fn follow_asked_members(&self, _tell: impl FnMut(Vec<LiveMember>)) -> impl Future<Output = ()> {
+        std::future::pending()
+    }
+
     /// Starts the waits by which a later observation tells who is silent: reads how much the members have received
     /// from their peers, and begins to connect to those peers.
     fn watch_for_silence(&self) -> impl Future<Output = ()>;

@@ -2,6 +2,7 @@
 
 pub(crate) mod amount;
 pub(crate) mod awaited;
+pub(crate) mod background;
 pub(crate) mod exit_code;
 pub(crate) mod finding;
 #[expect(missing_docs, reason = "most variants are the words that they print")]

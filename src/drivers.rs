@@ -41,7 +41,7 @@ use crate::base::finding::{Code, Finding};
 use crate::base::text::{Say, Text};
 use crate::cluster::observation::Observation;
 use crate::evidence::disks::{DiskInspections, HostStates};
-use crate::evidence::hosts::{HostReport, MemberSites};
+use crate::evidence::hosts::{HostReport, MemberSites, ProbeScope};
 use crate::evidence::lost_members::{HostWait, OldHost};
 use crate::evidence::originals::{HostSettings, StartOriginals};
 use crate::evidence::process::ProcessIds;
@@ -61,7 +61,7 @@ use ssh::{OnProgress, SshDriver};
 
 pub(crate) use script::Script;
 pub(crate) use ssh::CopyProgress;
-pub(crate) use ssh::{DiscoveredCluster, DiscoveredRoute, SshGateway, needs_credentials};
+pub(crate) use ssh::{Dialer, DiscoveredCluster, DiscoveredRoute, SshGateway, needs_credentials};
 pub(crate) use subprocess::without_password;
 
 /// The machines of a topology, and how they are reached.
@@ -128,9 +128,10 @@ impl Machines {
         &self,
         live: &Observation,
         recorded: &SettingsBase,
+        scope: &ProbeScope,
     ) -> Option<MemberSites> {
         let HostDriver::Ssh(ssh) = &self.driver else { return None };
-        Some(ssh.host_facts(live, recorded).await)
+        Some(ssh.host_facts(live, recorded, scope).await)
     }
 
     /// Returns the redacted settings of a job's member, or `None` unless the driver is `process`.

@@ -38,30 +38,29 @@ mod v2_keys;
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::panic::AssertUnwindSafe;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use etcd_client::proto::PbMember;
+use etcd_client::proto::{PbMember, PbStatusResponse};
 use etcd_client::{Client, Error};
 use futures_util::future::select_ok;
+use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tonic::{Code, Status};
 
-use connect::{Connector, PageEncoding};
+use connect::{Connector, MemberConnection, PageEncoding};
 use login::EtcdLogin;
 use metrics::Metrics;
 use network::Network;
 use peer_traffic::PeerTraffic;
-use silence::SilentPorts;
 use timeouts::AdaptiveTimeouts;
 
 use crate::base::amount::TimeSpan;
 use crate::base::finding::Finding;
 use crate::base::url::{Url, Urls};
 use crate::cluster::member::MemberId;
-use crate::cluster::observation::Observation;
+use crate::cluster::observation::{LiveMember, Observation};
 use crate::evidence::databases::Databases;
 use crate::evidence::links::BrokenLink;
 use crate::evidence::process::ProcessCounters;
@@ -79,7 +78,9 @@ pub(crate) use lock::{check_lock_age, key_unavailable};
 pub(crate) use login::is_auth_error;
 pub(crate) use network::{ByteStream, TunnelError, Tunnels, no_tunnel};
 pub(crate) use reconnect::CredentialSource;
+pub(crate) use silence::SilentPorts;
 pub(crate) use snapshot_room::SnapshotPurpose;
+pub(crate) use timeouts::CONNECT;
 pub(crate) use tls::PemFiles;
 
 /// A client for all members of a cluster. It does not connect until the first request.
@@ -90,17 +91,20 @@ pub struct Cluster {
     /// Replaced when the client reconnects with other certificates.
     connector: Mutex<Arc<Connector>>,
     /// Where the certificates come from, if they are read from a host.
-    credentials: Option<AssertUnwindSafe<Arc<dyn CredentialSource>>>,
+    credentials: Option<Arc<dyn CredentialSource>>,
     state: Mutex<ClientState>,
-    /// The unresponsive ports that are polled in the background. The wrapper keeps `Cluster`, a public type, unwind
-    /// safe, which tokio's channels are not.
-    silent: AssertUnwindSafe<Arc<SilentPorts>>,
+    /// The unresponsive ports that are polled in the background.
+    silent: Arc<SilentPorts>,
+    /// The members that observations have asked so far, known before the observation ends.
+    asked: watch::Sender<BTreeMap<MemberId, LiveMember>>,
 }
 
 /// The client's mutable state: its connections, and the cached results of earlier observations and calls.
 #[derive(Default)]
 struct ClientState {
-    clients: BTreeMap<Url, (Client, Option<Arc<EtcdLogin>>)>,
+    connections: BTreeMap<Url, MemberConnection>,
+    /// The last status of each endpoint, and when it arrived.
+    statuses: BTreeMap<Url, (Instant, PbStatusResponse)>,
     /// The cached metrics pages, and when each was read.
     pages: BTreeMap<Url, (Instant, Metrics)>,
     /// The member endpoints from the last successful observation.
@@ -162,7 +166,8 @@ impl Cluster {
             connector: Mutex::new(Connector::new(network.clone(), &settings, &files)?.into()),
             credentials: None,
             state: Mutex::default(),
-            silent: AssertUnwindSafe(SilentPorts::new(network).into()),
+            silent: SilentPorts::new(network).into(),
+            asked: watch::Sender::default(),
             settings,
             files,
         })
@@ -182,7 +187,7 @@ impl Cluster {
         let mut cluster =
             self.with_settings(Settings { lost: lost.clone(), members, ..self.settings.clone() })?;
         cluster.state().traffic = self.state().traffic.clone();
-        cluster.silent.0 = Arc::clone(&self.silent);
+        cluster.silent = Arc::clone(&self.silent);
         cluster.watch_lost_members();
         Ok(cluster)
     }
@@ -193,6 +198,19 @@ impl Cluster {
         endpoint: &Url,
         limit: Duration,
         call: impl Fn(Client) -> F,
+    ) -> Result<T, Error>
+    where
+        F: Future<Output = Result<T, Error>>,
+    {
+        self.ask_on(endpoint, limit, |connection| call(connection.client)).await
+    }
+
+    /// Like [`ask`](Self::ask), for a call that `etcd_client` lacks.
+    async fn ask_on<T, F>(
+        &self,
+        endpoint: &Url,
+        limit: Duration,
+        call: impl Fn(MemberConnection) -> F,
     ) -> Result<T, Error>
     where
         F: Future<Output = Result<T, Error>>,
@@ -215,8 +233,7 @@ impl Cluster {
     /// Describes the user that etcd sees in calls to this endpoint. Without a token, etcd uses the name in the client
     /// certificate.
     fn user_at(&self, endpoint: &Url) -> String {
-        let login = self.state().clients.get(endpoint).and_then(|(_, login)| login.clone());
-        if let Some(user) = login.as_deref().and_then(EtcdLogin::user_of_token) {
+        if let Some(user) = self.login_at(endpoint).as_deref().and_then(EtcdLogin::user_of_token) {
             return format!("the user `{user}`");
         }
 
@@ -235,14 +252,16 @@ impl Cluster {
         &self,
         endpoint: &Url,
         limit: Duration,
-        call: impl Fn(Client) -> F,
+        call: impl Fn(MemberConnection) -> F,
     ) -> Result<T, Error>
     where
         F: Future<Output = Result<T, Error>>,
     {
         self.connector().network.prepare(endpoint).await;
-        let (client, login) = self.client(endpoint).await?;
-        let Some(login) = login else { return with_timeout(limit, call(client)).await };
+        let connection = self.connection(endpoint).await?;
+        let Some(login) = connection.login.clone() else {
+            return with_timeout(limit, call(connection)).await;
+        };
 
         let began = Instant::now();
         if login.is_logged_out() {
@@ -251,10 +270,10 @@ impl Cluster {
             self.log_in(&login, recently, endpoint).await?;
         }
 
-        match with_timeout(limit, call(client.clone())).await {
+        match with_timeout(limit, call(connection.clone())).await {
             Err(error) if login::has_expired(&error) && !login.is_logged_out() => {
                 self.log_in(&login, began, endpoint).await?;
-                with_timeout(limit, call(client)).await
+                with_timeout(limit, call(connection)).await
             }
             answer => answer,
         }
@@ -266,8 +285,12 @@ impl Cluster {
         let attempts = [endpoint.clone()].into_iter().chain(others).map(|url| {
             Box::pin(async move {
                 sleep(if url == *endpoint { Duration::ZERO } else { login::HEAD_START }).await;
-                let Ok((member, Some(other))) = self.client(&url).await else { return Err(()) };
-                let result = other.renew(since, member, self.login_timeout(&url)).await;
+                let Ok(MemberConnection { client, login: Some(other), .. }) =
+                    self.connection(&url).await
+                else {
+                    return Err(());
+                };
+                let result = other.renew(since, client, self.login_timeout(&url)).await;
                 if result.is_ok() && other.is_logged_out() {
                     return Err(());
                 }
@@ -292,9 +315,11 @@ impl Cluster {
 
     /// Whether a user is configured but is not logged in at this endpoint.
     fn is_logged_out(&self, endpoint: &Url) -> bool {
-        let state = self.state();
-        let login = state.clients.get(endpoint).and_then(|(_, login)| login.as_ref());
-        login.is_some_and(|login| login.is_logged_out())
+        self.login_at(endpoint).is_some_and(|login| login.is_logged_out())
+    }
+
+    fn login_at(&self, endpoint: &Url) -> Option<Arc<EtcdLogin>> {
+        self.state().connections.get(endpoint)?.login.clone()
     }
 
     /// Whether this error shows that the user lacks a right, and not merely that no login has succeeded in time.
@@ -330,14 +355,14 @@ impl Cluster {
         answer
     }
 
-    async fn client(&self, endpoint: &Url) -> Result<(Client, Option<Arc<EtcdLogin>>), Error> {
-        if let Some(cached) = self.state().clients.get(endpoint) {
+    async fn connection(&self, endpoint: &Url) -> Result<MemberConnection, Error> {
+        if let Some(cached) = self.state().connections.get(endpoint) {
             return Ok(cached.clone());
         }
 
         let login = EtcdLogin::new(&self.settings).ok().flatten().map(Arc::new);
-        let client = self.connector().client(endpoint, login.clone()).await?;
-        Ok(self.state().clients.entry(endpoint.clone()).or_insert((client, login)).clone())
+        let connection = self.connector().connection(endpoint, login).await?;
+        Ok(self.state().connections.entry(endpoint.clone()).or_insert(connection).clone())
     }
 
     /// Returns the timeout for an observation's requests to this endpoint.

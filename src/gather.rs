@@ -23,7 +23,7 @@ use crate::base::url::Url;
 use crate::cluster::member::MemberId;
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::evidence::features::Features;
-use crate::evidence::hosts::MemberSites;
+use crate::evidence::hosts::{MemberSites, ProbeScope};
 use crate::evidence::originals::HostSettings;
 use crate::evidence::recording::{Evidence, Recording};
 use crate::evidence::settings_record::SettingsRecord;
@@ -123,7 +123,7 @@ pub(crate) async fn recording(
     if let Some(file) = file
         && interrupted_move::needs_hosts(&recording, file.topology)
     {
-        recording.evidence.hosts = host_facts(file.hosts, &recording).await;
+        recording.evidence.hosts = host_facts(file.hosts, &recording, &ProbeScope::Whole).await;
     }
     Ok(recording)
 }
@@ -206,8 +206,11 @@ async fn look_during_move(
 pub(crate) async fn host_facts(
     hosts: &impl HostOperations,
     now: &Recording,
+    scope: &ProbeScope,
 ) -> Option<MemberSites> {
-    hosts.facts(&interrupted_move::members_on_hosts(now), &now.evidence.recorded_settings()).await
+    hosts
+        .facts(&interrupted_move::members_on_hosts(now), &now.evidence.recorded_settings(), scope)
+        .await
 }
 
 /// Returns the URLs of new members at which something already accepts connections. URLs of live members and shared

@@ -59,7 +59,7 @@ pub use crate::evidence::features::Features;
 pub use crate::evidence::hosts::api_server::{ApiReadiness, ApiServer};
 pub use crate::evidence::hosts::last_start::HostReport;
 pub use crate::evidence::hosts::supervisor::EtcdStarter;
-pub use crate::evidence::hosts::{HostSection, MemberSites};
+pub use crate::evidence::hosts::{HostSection, MemberSites, ProbeScope};
 pub use crate::evidence::intent::{Intent, LAST_APPLY_KEY, Restarted};
 pub use crate::evidence::last_change::LastChange;
 pub use crate::evidence::links::BrokenLink;

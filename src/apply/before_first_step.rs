@@ -1,6 +1,6 @@
 //! What `apply` checks before it asks for confirmation: the hosts, the user's rights, and the evidence for a saved plan.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::apply::RunOptions;
 use crate::apply::cluster_name::{self, ClusterCheck};
@@ -19,7 +19,7 @@ use crate::evidence::v2;
 use crate::gather::hosts::check_hosts;
 use crate::gather::look::look_past_silence;
 use crate::gather::lost_members;
-use crate::gather::remains::{DiskReading, add_disks, client_urls_to_ask};
+use crate::gather::remains::{DiskReading, add_disks, client_urls_to_ask, current_disks};
 use crate::host_checks::verdict::HostCheck;
 use crate::plan::job::Job;
 use crate::plan::purpose::PlanPurpose;
@@ -168,8 +168,11 @@ pub(super) async fn check_disks_and_upload(
     files: RestoreFiles,
     notices: &mut impl Notices,
 ) -> Result<DisksAtStart, Vec<Finding>> {
-    let DiskReading { disks: remains, lost_members: traces, .. } =
-        Box::pin(DiskReading::current(surveyed, plan, cluster, hosts)).await;
+    // A lost host may have come back since the survey. One that is still off costs no second wait.
+    let (remains, traces) = tokio::join!(
+        Box::pin(current_disks(surveyed, &plan.topology, cluster, hosts)),
+        Box::pin(lost_members::search(plan, BTreeMap::new(), cluster, hosts))
+    );
 
     let what = "whether the data has changed since this plan was made";
     let lost: Vec<_> = plan

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::base::finding::Finding;
 use crate::base::text::{Say, Text};
-use crate::cluster::observation::Observation;
+use crate::cluster::observation::{LiveMember, Observation};
 use crate::drivers::{CopyProgress, Script};
 use crate::evidence::disks::DiskInspections;
 use crate::evidence::hosts;
@@ -26,8 +26,8 @@ pub type OnCopy<'a> = dyn FnMut(&CopyProgress) + Send + 'a;
 
 /// Operations on the members' hosts, performed by the driver that the topology file names.
 pub trait HostOperations {
-    /// Starts logging in to the topology file's hosts in the background, to speed up the probes that follow.
-    fn log_in_ahead(&self) -> impl Future<Output = ()>;
+    /// Starts logging in to the hosts of these members in the background, to speed up the probes that follow.
+    fn log_in_ahead_for(&self, _members: Vec<LiveMember>) {}
 
     /// Probes the hosts of all live members and all entries, including their `recorded` settings. Returns `None` if
     /// this driver does not probe hosts.
@@ -35,6 +35,7 @@ pub trait HostOperations {
         &self,
         live: &Observation,
         recorded: &SettingsBase,
+        scope: &hosts::ProbeScope,
     ) -> impl Future<Output = Option<hosts::MemberSites>>;
 
     /// Returns the settings of a job's member, or `None` unless the driver is `process`.

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::fs::{self, OpenOptions};
 use std::io::{ErrorKind, Write as _};
 use std::path::Path;
+use std::sync::Arc;
 
 use crate::backend::keys::last_apply;
 use crate::base::finding::Finding;
@@ -170,8 +171,9 @@ async fn hosts_to_adopt(
     console: Console,
 ) -> Result<MemberSites, Vec<Finding>> {
     let endpoints = &Urls::default();
+    let dialer = &Arc::default();
     let source =
-        HostSource { login, wanted: None, route, endpoints, skips_unlisted: true, console };
+        HostSource { login, wanted: None, route, endpoints, skips_unlisted: true, dialer, console };
     let hosts = source.facts(live).await?;
     let failures: Vec<_> = hosts.0.iter().filter_map(|site| site.facts().err()).cloned().collect();
     if failures.len() == hosts.0.len() { Err(failures) } else { Ok(hosts) }

@@ -134,6 +134,10 @@ impl<'a> ClusterApply<'a> {
     async fn run(self) -> Result<Exit, Vec<Finding>> {
         let Self { args, wanted, input, console, .. } = self;
         let mut machines = wanted.machines(console).with_host_program(args.host_program.path());
+        // The client may need logins of its own, which these overlap.
+        if matches!(self.input, ApplyInput::File(request) if request.reads_hosts(&wanted.file)) {
+            machines.log_in_ahead();
+        }
         let cluster = args.connection.cluster(Some(wanted), console).await?;
         let flags = EvidenceFlags { is_for_apply: true, skips_hashes: args.no_verify };
         let mut terminal = Terminal::new(self);

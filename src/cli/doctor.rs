@@ -1,6 +1,7 @@
 //! `etcdplan doctor`: why a member is down, why a cluster is slow, and what uses its space.
 
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::{OptionFuture, join};
@@ -127,7 +128,9 @@ async fn of_cluster(
         || wanted.is_some_and(|it| connection.reads_key(it));
     let (cluster, route) = &connection.reach(wanted, &login.ssh, reads_hosts, console).await?;
     let endpoints = &cluster.as_ref().map(|it| it.settings().endpoints.clone()).unwrap_or_default();
-    let source = HostSource { login, wanted, route, endpoints, skips_unlisted: false, console };
+    let dialer = &Arc::default();
+    let source =
+        HostSource { login, wanted, route, endpoints, skips_unlisted: false, dialer, console };
     let source = reads_hosts.then_some(source);
 
     let name = wanted.map(|wanted| wanted.topology.cluster.name.as_str()).or(login.ssh.host());

@@ -1,9 +1,13 @@
 //! `--hosts`: reads the hosts over ssh, whichever driver the file names. The exception is the `process` driver, whose
 //! members run on this machine.
 
+use crate::drivers::Dialer;
+use crate::evidence::hosts::ProbeScope;
+use crate::gather::look::while_logging_in;
 use std::collections::BTreeSet;
 use std::env;
 use std::path::{Path, absolute};
+use std::sync::Arc;
 
 use crate::backend::keys::last_apply;
 use crate::base::finding::{Code, Finding};
@@ -35,6 +39,8 @@ pub(super) struct HostSource<'a> {
     /// Whether to skip the file's hosts that have no member in the live member list. It has no effect if no member
     /// answers.
     pub skips_unlisted: bool,
+    /// The logins that all readings of the hosts share.
+    pub dialer: &'a Arc<Dialer>,
     pub console: Console,
 }
 
@@ -67,6 +73,21 @@ impl ExaminedHosts {
 }
 
 impl HostSource<'_> {
+    /// Runs `work`, which observes the cluster, and meanwhile logs in to the members' hosts.
+    pub(super) async fn while_logging_in<T>(
+        self,
+        cluster: &Cluster,
+        work: impl Future<Output = T>,
+    ) -> T {
+        // With `--from-host`, only the member list shows by which names ssh knows the hosts.
+        let has_names = self.login.hosts && self.login.ssh.host().is_none();
+        let nothing = &Observation::default();
+        match (Self { skips_unlisted: false, ..self }).machines(Some(nothing), nothing, None) {
+            Ok((_, machines)) if has_names => while_logging_in(cluster, &machines, work).await,
+            _ => work.await,
+        }
+    }
+
     /// Reads the hosts of a cluster in which no member answers. `why` has the errors of the connections.
     pub(super) async fn examine_unanswered(
         self,
@@ -174,7 +195,10 @@ impl HostSource<'_> {
 
     pub(super) async fn facts(self, live: &Observation) -> Result<MemberSites, Finding> {
         let (_, machines) = self.machines(Some(live), &self.known_members(Some(live)), None)?;
-        Ok(machines.host_facts(live, &SettingsBase::default()).await.unwrap_or_default())
+        Ok(machines
+            .host_facts(live, &SettingsBase::default(), &ProbeScope::Changes([].into()))
+            .await
+            .unwrap_or_default())
     }
 
     /// Returns the topology whose hosts are to be read, and a driver that reaches them.
@@ -212,7 +236,7 @@ impl HostSource<'_> {
             Some(wanted) => wanted.machines_of(&topology, self.console),
             None => Machines::new(&topology, Path::new("")).with_terminal(self.console),
         };
-        Ok((topology, machines))
+        Ok((topology, machines.with_dialer(self.dialer)))
     }
 
     /// Returns the members that are known before the hosts are read, including the one on the `--from-host` host.

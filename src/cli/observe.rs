@@ -13,8 +13,10 @@ use crate::cli::fleet::{self, Fleet, FleetFile};
 use crate::cli::{Exit, block_on};
 use crate::etcd::Cluster;
 use crate::evidence::fleet_recording::{RecordedCluster, RecordedState};
+use crate::evidence::hosts::ProbeScope;
 use crate::evidence::hosts::ProbedEntry;
 use crate::evidence::recording::Recording;
+use crate::gather::look::while_logging_in;
 use crate::gather::{self, TopologyWithHosts};
 use crate::report::code;
 
@@ -108,13 +110,17 @@ async fn record(
         .as_ref()
         .map(|(wanted, hosts)| TopologyWithHosts { topology: &wanted.file, hosts });
 
-    let seen = Box::pin(gather::recording(file, cluster)).await;
+    let observing = Box::pin(gather::recording(file, cluster));
+    let seen = match with_machines.as_ref().filter(|_| args.hosts) {
+        Some((_, machines)) => while_logging_in(cluster, machines, observing).await,
+        None => observing.await,
+    };
     let mut recording = seen.map_err(|why| Overrides::new(wanted, console).explain(why))?;
     if args.check_data {
         recording.evidence.data = cluster.verify(&recording.live).await.comparison;
     }
     if let Some((wanted, machines)) = with_machines.as_ref().filter(|_| args.hosts)
-        && let Some(hosts) = gather::host_facts(machines, &recording).await
+        && let Some(hosts) = gather::host_facts(machines, &recording, &ProbeScope::Whole).await
     {
         recording.evidence.hosts = Some(hosts);
         recording.evidence.probed_entries = ProbedEntry::all(wanted);

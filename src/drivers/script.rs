@@ -185,9 +185,12 @@ impl Script {
     }
 }
 
-/// The shell functions that a probe calls.
+/// The shell functions that a probe calls. Their comments and indentation would cost a new connection one
+/// more round trip.
 pub(super) fn probe_functions() -> String {
-    ShellFile::joined(&parts::PROBE)
+    let functions = ShellFile::joined(&parts::PROBE);
+    let lines = functions.split_inclusive('\n').map(|line| line.trim_start_matches(' '));
+    lines.filter(|line| !line.starts_with('#')).collect()
 }
 
 /// Builds a script that calls one function of `kubernetes/api_server.sh`.

@@ -1,6 +1,7 @@
 //! The `ssh` driver: it probes each host, and sends scripts that only guard and act.
 
 mod api_server;
+mod dialer;
 mod etcd_access;
 mod host_program;
 mod inspect;
@@ -24,22 +25,20 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use futures_util::future::join_all;
-
 use crate::base::finding::Finding;
 use crate::base::url::Url;
 use crate::cluster::member::Health;
-use crate::cluster::observation::Observation;
+use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::op::Op;
 use crate::drivers::{HostDriver, LoginTerminal, Machines};
-use crate::evidence::hosts::{HostReport, MemberSites};
+use crate::evidence::hosts::{HostReport, MemberSites, ProbeScope};
 use crate::evidence::settings_record::SettingsBase;
 use crate::plan::Plan;
 use crate::plan::job::Job;
 use crate::plan::start_settings::LastCheck;
 use crate::plan::start_settings::with_reverts;
 use crate::supplies::Supplies;
-use crate::topology::{MemberSpec, SshAccess, Topology};
+use crate::topology::{SshAccess, Topology};
 
 use host_program::HostProgramUploads;
 use login::SshLogin;
@@ -48,6 +47,7 @@ use probe::{ProbeDepth, ProbeFailure, ProbeResults, ProbeTarget, ProbedHost};
 use script_runner::SshClient;
 use transfer::DigestCache;
 
+pub(crate) use dialer::Dialer;
 pub(crate) use etcd_access::{DiscoveredCluster, DiscoveredRoute, SshGateway, needs_credentials};
 pub(crate) use transfer::CopyProgress;
 pub(super) use transfer::{OnProgress, cannot_copy};
@@ -101,16 +101,37 @@ impl Machines {
     }
 
     /// Starts logging in to the hosts in the topology file, without waiting for the logins to finish.
-    pub(crate) async fn log_in_ahead(&self) {
+    pub(crate) fn log_in_ahead(&self) {
         let HostDriver::Ssh(ssh) = &self.driver else { return };
-        let hosts: BTreeSet<_> = ssh.topology.members.iter().map(MemberSpec::address).collect();
-        join_all(hosts.into_iter().map(|host| ssh.client.log_in_ahead(host))).await;
+        ssh.topology.members.iter().for_each(|entry| ssh.client.log_in_ahead(entry.address()));
+    }
+
+    /// Starts logging in to the hosts of these members, which the file may not name.
+    pub(crate) fn log_in_ahead_for(&self, members: Vec<LiveMember>) {
+        let HostDriver::Ssh(ssh) = &self.driver else { return };
+        let live = Observation { members, ..Observation::default() };
+        for target in ProbeTarget::all(&ssh.topology, &live) {
+            if target.member.is_some() {
+                ssh.client.log_in_ahead(&target.host);
+            }
+        }
+    }
+
+    /// Shares the logins in progress with other drivers of this command, which must reach the hosts in the same way.
+    pub(crate) fn with_dialer(mut self, dialer: &Arc<Dialer>) -> Self {
+        if let HostDriver::Ssh(ssh) = &mut self.driver {
+            ssh.client.dialer = Arc::clone(dialer);
+        }
+        self
     }
 
     /// Clears the cached probe results. Call it when something other than the driver may change a host.
     pub(super) fn forget_answers(&self) {
         if let HostDriver::Ssh(ssh) = &self.driver {
             ssh.client.recent.forget();
+            for entry in &ssh.topology.members {
+                ssh.client.dialer.forget_timeout(entry.address());
+            }
             ssh.planned.lock().unwrap_or_else(PoisonError::into_inner).take();
         }
     }
@@ -149,9 +170,10 @@ impl SshDriver {
         &self,
         live: &Observation,
         recorded: &SettingsBase,
+        scope: &ProbeScope,
     ) -> MemberSites {
         let topology = with_reverts(self.topology.clone(), live, recorded);
-        let gathered = probe::gather(&self.client, &topology, live, ProbeDepth::Plan).await;
+        let gathered = probe::gather(&self.client, &topology, live, ProbeDepth::Plan, scope).await;
         self.planned.lock().unwrap_or_else(PoisonError::into_inner).insert(gathered).hosts.clone()
     }
 
@@ -167,9 +189,20 @@ impl SshDriver {
         let depth =
             if plan.unprepared_hosts().is_empty() { ProbeDepth::Run } else { ProbeDepth::Plan };
         let planned = self.planned.get_mut().unwrap_or_else(PoisonError::into_inner).take();
-        self.gathered = match planned.filter(|planned| Some(&planned.hosts) == plan.sites()) {
+        let worked_on: BTreeSet<_> = Job::all(plan).into_iter().map(|job| job.member).collect();
+        let is_enough = |planned: &ProbeResults| {
+            Some(&planned.hosts) == plan.sites() && planned.untested.is_disjoint(&worked_on)
+        };
+
+        self.gathered = match planned.filter(is_enough) {
             Some(planned) => planned,
-            None => probe::gather(&self.client, topology, live, depth).await,
+            None if plan.reboots_hosts() || plan.is_recovery() => {
+                probe::gather(&self.client, topology, live, depth, &ProbeScope::Whole).await
+            }
+            None => {
+                let scope = &ProbeScope::Changes(worked_on);
+                probe::gather(&self.client, topology, live, depth, scope).await
+            }
         };
         &self.gathered.hosts
     }

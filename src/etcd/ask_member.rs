@@ -1,20 +1,22 @@
-//! What an observation asks of one member: its status, its metrics, a read, and the member list.
+//! What an observation asks of one member: its status, its metrics, a read, and the member list. All four are sent
+//! together.
 
-use std::future::pending;
+use std::future::{pending, ready};
 use std::time::Duration;
 
 use etcd_client::proto::{PbMember, PbStatusResponse};
 use etcd_client::{Client, Error, GetOptions, MemberListResponse};
-use futures_util::future::join;
+use futures_util::future::{Either, join, select};
+use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::answers::MemberAnswer;
-use super::connect::PageEncoding;
+use super::connect::{MemberConnection, PageEncoding};
 use super::endpoint_error::{EndpointError, no_connection, not_etcd, rejected};
 use super::login::is_auth_error;
 use super::metrics::{Metrics, NO_LEADER};
 use super::{Cluster, error_message, with_timeout};
-use crate::base::url::Url;
+use crate::base::url::{Url, Urls};
 use crate::base::version::Version;
 use crate::cluster::member::{MemberId, Role};
 use crate::cluster::observation::{LastApply, LiveMember};
@@ -49,21 +51,15 @@ impl Cluster {
             return Err(no_connection(endpoint));
         }
 
-        let mut status = Box::pin(self.timed_status(endpoint));
-        let early = timeout(NEAR, &mut status).await.ok();
-        let encoding = if early.is_some() { PageEncoding::Identity } else { PageEncoding::Gzip };
-        let queried = async {
-            let status = if let Some(early) = early { early? } else { status.await? };
-            let leaderless = tokio::select! {
-                biased;
-                answer = Box::pin(self.ask_voter(endpoint, &status)) => return Ok((answer, status.clone())),
-                later = Box::pin(self.loss_of_leader(endpoint, &status)) => later,
-            };
-            Ok((Box::pin(self.ask_voter(endpoint, &leaderless)).await, leaderless))
+        let (answered, has_answered) = oneshot::channel();
+        let queried = Box::pin(self.ask_by_grpc(endpoint, answered));
+        let page = async {
+            let is_near = timeout(NEAR, has_answered).await.is_ok();
+            let encoding = if is_near { PageEncoding::Identity } else { PageEncoding::Gzip };
+            (self.metrics(endpoint, encoding).await, encoding)
         };
 
-        // Fetch the metrics concurrently: they take longer than all other requests together.
-        let (mut metrics, queried) = join(self.metrics(endpoint, encoding), queried).await;
+        let (queried, (mut metrics, encoding)) = join(queried, page).await;
         if metrics.is_none()
             && queried.as_ref().is_err_and(|error| is_auth_error(&error_message(error)))
         {
@@ -125,6 +121,43 @@ impl Cluster {
         }
     }
 
+    /// Asks for the status, and at the same time for what a voter with a leader answers. `answered` is told when the
+    /// status has arrived.
+    async fn ask_by_grpc(
+        &self,
+        endpoint: &Url,
+        answered: oneshot::Sender<()>,
+    ) -> Result<(Option<VoterAnswer>, PbStatusResponse), Error> {
+        let list = MemberConnection::linearizable_members;
+        let list = self.ask_on(endpoint, self.limit(endpoint), list);
+        let through_leader = Box::pin(join(self.read(endpoint, true), list));
+
+        // The status is sent first, so a failure to connect is reported to it.
+        let (status, through_leader) =
+            match select(Box::pin(self.timed_status(endpoint)), through_leader).await {
+                Either::Left((status, rest)) => (status, Either::Left(rest)),
+                Either::Right((answers, status)) => (status.await, Either::Right(ready(answers))),
+            };
+        let _ = answered.send(());
+        let status = status?;
+        if status.is_learner || !has_leader(&status) {
+            drop(through_leader);
+            return Ok((Box::pin(self.ask_voter(endpoint, &status)).await, status));
+        }
+
+        let answer = async {
+            let (read, list) = through_leader.await;
+            let is_current = list.is_ok() && lists_linearizably(&status);
+            VoterAnswer { read, list: if is_current { list } else { self.list(endpoint).await } }
+        };
+        let leaderless = tokio::select! {
+            biased;
+            answer = Box::pin(answer) => return Ok((Some(answer), status.clone())),
+            later = Box::pin(self.loss_of_leader(endpoint, &status)) => later,
+        };
+        Ok((Box::pin(self.ask_voter(endpoint, &leaderless)).await, leaderless))
+    }
+
     /// Polls a survivor of a lost cluster until it reports that it has no leader, and returns that status.
     ///
     /// Just after a quorum is lost, a survivor still names a leader, and a read hangs until its timeout. For any other
@@ -155,7 +188,15 @@ impl Cluster {
 
     pub(super) async fn status(&self, endpoint: &Url) -> Result<PbStatusResponse, Error> {
         let status = async |mut client: Client| client.status().await;
-        Ok(self.ask(endpoint, self.limit(endpoint), status).await?.0)
+        let status = self.ask(endpoint, self.limit(endpoint), status).await?.0;
+        self.state().statuses.insert(endpoint.clone(), (Instant::now(), status.clone()));
+        Ok(status)
+    }
+
+    /// Asks for the member list as this member has it.
+    async fn list(&self, endpoint: &Url) -> Result<MemberListResponse, Error> {
+        let list = async |mut client: Client| client.member_list().await;
+        self.ask(endpoint, self.limit(endpoint), list).await
     }
 
     /// Reads the record of the last apply, and then the member list. Returns `None` for a learner, which serves
@@ -166,8 +207,7 @@ impl Cluster {
         }
         // Without a leader, a linearizable read would take seconds and then fail.
         let read = self.read(endpoint, has_leader(status)).await;
-        let list = async |mut client: Client| client.member_list().await;
-        Some(VoterAnswer { read, list: self.ask(endpoint, self.limit(endpoint), list).await })
+        Some(VoterAnswer { read, list: self.list(endpoint).await })
     }
 
     /// Like [`Self::ask_voter`], for a status that was built from the metrics. Before 3.6 the metrics miss a
@@ -229,6 +269,22 @@ impl Cluster {
 
 fn has_leader(status: &PbStatusResponse) -> bool {
     !status.errors.iter().any(|error| error.contains(NO_LEADER))
+}
+
+/// Whether this version of etcd can give a linearizable member list. Otherwise the list must follow a linearizable read.
+fn lists_linearizably(status: &PbStatusResponse) -> bool {
+    status.version.parse().is_ok_and(|version: Version| version >= Version::new(3, 5, 0))
+}
+
+/// Converts an entry of etcd's member list to a member of which nothing else is known.
+pub(super) fn unobserved(member: &PbMember) -> LiveMember {
+    LiveMember {
+        id: MemberId(member.id),
+        name: (!member.name.is_empty()).then(|| member.name.as_str().into()),
+        peer_urls: Urls::observed(&member.peer_ur_ls),
+        client_urls: Urls::observed(&member.client_ur_ls),
+        ..LiveMember::default()
+    }
 }
 
 /// Converts an observed member back to an entry of etcd's member list, to fill gaps in later answers.

@@ -45,14 +45,14 @@ impl Cluster {
     }
 
     /// Collects the certificates of a cluster. `took` is the duration of the last observation, and sets the
-    /// connection timeout: an observation takes at least five round trips, and a connection needs one.
+    /// connection timeout: a first observation takes at least two round trips, and a connection needs one.
     pub(crate) async fn certificates(
         &self,
         live: &Observation,
         topology: Option<&Topology>,
         took: Duration,
     ) -> Certificates {
-        let (tls, wait) = (&self.connector().tls, (took / 3).clamp(WAIT.0, WAIT.1));
+        let (tls, wait) = (&self.connector().tls, took.clamp(WAIT.0, WAIT.1));
         tls.handshakes.keep_younger_than(MAX_AGE);
         // Members that did not answer are skipped, to avoid waiting for them a second time.
         let answering = live.members.iter().filter(|member| member.endpoint.is_some());

@@ -9,6 +9,7 @@ mod divergence;
 use std::time::Duration;
 
 use etcd_client::Client;
+use etcd_client::proto::PbStatusResponse;
 use futures_util::future::join_all;
 use tokio::time::{Instant, sleep};
 
@@ -35,6 +36,9 @@ const HASH_LIMIT: Duration = Duration::from_secs(120);
 /// seen at the same revision.
 const MOST_SAMPLES: usize = 30;
 const SAMPLING: Duration = Duration::from_millis(500);
+
+/// For how long the statuses of an observation can serve as the first samples of a comparison.
+const RECENT: Duration = Duration::from_millis(500);
 
 /// The maximum number of attempts at a comparison. A difference counts only if a second attempt finds it too, because
 /// members finish a compaction at different times.
@@ -76,6 +80,7 @@ impl Cluster {
             }
 
             sleep(PAUSE).await;
+            self.state().statuses.clear();
             last =
                 self.compare_once(live, if differs { HashPolicy::Always } else { hashing }).await;
             if differs && !last.comparison.groups.is_empty() {
@@ -104,7 +109,9 @@ impl Cluster {
             return Verification::default();
         }
 
-        self.sample_all(&mut replicas).await;
+        if !self.reuse_level_statuses(&mut replicas) {
+            self.sample_all(&mut replicas).await;
+        }
         let is_small = live.db_size() <= Some(SMALL);
         let is_suspect =
             suspects(&replicas).any(|pair| pair.iter().all(|member| member.role == Role::Voter));
@@ -129,6 +136,22 @@ impl Cluster {
             is_denied: replicas.iter().any(|replica| replica.is_denied),
             comparison: Comparison { groups, unchecked, by_revision_only: !are_hashed(&replicas) },
         }
+    }
+
+    /// Takes the members' last statuses as their only samples, if all are recent and level. Returns whether they are.
+    fn reuse_level_statuses(&self, replicas: &mut [Replica<'_>]) -> bool {
+        for replica in &mut *replicas {
+            let last = self.state().statuses.get(replica.endpoint).cloned();
+            let recent = last.filter(|(arrived, _)| arrived.elapsed() < RECENT);
+            let sample = recent.and_then(|(_, status)| sample_of(replica, &status, false).ok());
+            replica.samples.extend(sample);
+        }
+
+        let is_enough = replicas.iter().all(|it| !it.samples.is_empty()) && are_level(replicas);
+        if !is_enough {
+            replicas.iter_mut().for_each(|replica| replica.samples.clear());
+        }
+        is_enough
     }
 
     /// Samples the members' revisions and raft indexes until all are equal, or the sampling limit is reached.
@@ -159,12 +182,7 @@ impl Cluster {
             }
             Err(error) => return Err(error_message(&error)),
         };
-        Ok(RevisionSample {
-            revision: replica.revision_in(status.header)?,
-            applied: status.raft_applied_index,
-            committed: status.raft_index.max(status.raft_applied_index),
-            is_from_metrics,
-        })
+        sample_of(replica, &status, is_from_metrics)
     }
 
     async fn hash_all(&self, replicas: &mut [Replica<'_>], is_small: bool) {
@@ -207,8 +225,9 @@ impl Cluster {
             self.read(replica.endpoint, true).await;
         }
         // Revision 0 requests the current revision. If that revision is requested by number, etcd refuses once
-        // it is compacted.
-        let is_past = self.sample(replica).await?.revision > revision;
+        // it is compacted. A small database that was idle is more quickly hashed again than asked first.
+        let was_idle = is_small && replica.samples.len() == 1;
+        let is_past = !was_idle && self.sample(replica).await?.revision > revision;
 
         let gib = replica.member.db_size.map_or(1, |Size(bytes)| bytes.div_ceil(1 << 30).max(1));
         let limit = if is_small {
@@ -236,4 +255,17 @@ impl Cluster {
         let hash = at(if is_past { revision } else { 0 }).await?;
         if hash.revision > revision { at(revision).await } else { Ok(hash) }
     }
+}
+
+fn sample_of(
+    replica: &Replica<'_>,
+    status: &PbStatusResponse,
+    is_from_metrics: bool,
+) -> Result<RevisionSample, String> {
+    Ok(RevisionSample {
+        revision: replica.revision_in(status.header)?,
+        applied: status.raft_applied_index,
+        committed: status.raft_index.max(status.raft_applied_index),
+        is_from_metrics,
+    })
 }

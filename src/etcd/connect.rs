@@ -3,9 +3,10 @@
 use std::io::Read as _;
 use std::sync::Arc;
 
-use etcd_client::{Channel, Client};
+use etcd_client::{Channel, Client, MemberListResponse};
 use flate2::read::GzDecoder;
 use http::header::{ACCEPT_ENCODING, CONTENT_ENCODING};
+use http::uri::PathAndQuery;
 use http::{HeaderMap, Request, Response};
 use http_body_util::{BodyExt as _, Empty, Limited};
 use hyper_rustls::{DefaultServerNameResolver, HttpsConnector};
@@ -15,7 +16,9 @@ use rustls::ClientConfig;
 use tokio::time::timeout;
 use tonic::Status;
 use tonic::body::Body;
+use tonic::client::Grpc;
 use tonic::transport::{self, Endpoint};
+use tonic_prost::ProstCodec;
 use tower::util::BoxCloneSyncService;
 use tower::{BoxError, ServiceExt as _, service_fn};
 
@@ -50,6 +53,36 @@ pub(super) struct Connector {
 
 type NoBody = Empty<&'static [u8]>;
 
+/// The gRPC connection to one member.
+#[derive(Clone)]
+pub(super) struct MemberConnection {
+    pub(super) client: Client,
+    pub(super) login: Option<Arc<EtcdLogin>>,
+    /// What `client` sends its calls through.
+    channel: Channel,
+}
+
+/// etcd's `MemberListRequest`. `etcd_client` has no way to set its one field.
+#[derive(prost::Message)]
+struct MemberListRequest {
+    #[prost(bool, tag = "1")]
+    linearizable: bool,
+}
+
+impl MemberConnection {
+    /// Asks for a member list that has every change committed so far. etcd 3.4 ignores that wish.
+    pub(super) async fn linearizable_members(
+        self,
+    ) -> Result<MemberListResponse, etcd_client::Error> {
+        let mut grpc = Grpc::new(self.channel);
+        grpc.ready().await.map_err(Status::from_error)?;
+        let request = tonic::Request::new(MemberListRequest { linearizable: true });
+        let method = PathAndQuery::from_static("/etcdserverpb.Cluster/MemberList");
+        let answer = grpc.unary(request, method, ProstCodec::default()).await?;
+        Ok(MemberListResponse(answer.into_inner()))
+    }
+}
+
 impl Connector {
     pub(super) fn new(
         network: Network,
@@ -69,23 +102,25 @@ impl Connector {
         Self { pages: HttpClient::builder(TokioExecutor::new()).build(pages), ..self.clone() }
     }
 
-    /// Creates a client for one member. Its calls carry the login's token, and it connects on the first call.
-    pub(super) async fn client(
+    /// Creates the connection to one member. Its calls carry the login's token, and it connects on the first call.
+    pub(super) async fn connection(
         &self,
         endpoint: &Url,
         login: Option<Arc<EtcdLogin>>,
-    ) -> Result<Client, etcd_client::Error> {
+    ) -> Result<MemberConnection, etcd_client::Error> {
         let grpc = https(&self.network, self.tls.config(b"h2", Some(endpoint)), self.is_https_only);
         let channel =
             Endpoint::from_shared(endpoint.to_string())?.connect_with_connector_lazy(grpc);
-        let endpoint = endpoint.clone();
+        let (endpoint, signer) = (endpoint.clone(), login.clone());
         let channel = service_fn(move |request| call(channel.clone(), endpoint.clone(), request))
-            .map_request(move |request| match &login {
+            .map_request(move |request| match &signer {
                 Some(login) => login.sign(request),
                 None => request,
             })
             .map_err(Into::into);
-        Client::from_channel(Channel::Custom(BoxCloneSyncService::new(channel)), None).await
+        let channel = Channel::Custom(BoxCloneSyncService::new(channel));
+        let client = Client::from_channel(channel.clone(), None).await?;
+        Ok(MemberConnection { client, login, channel })
     }
 
     /// Fetches an HTTP page that needs no login, such as `/metrics`.

@@ -1,6 +1,7 @@
 //! Why an endpoint cannot be used, and what to do about it.
 
 use std::error::Error;
+use std::io::ErrorKind::{ConnectionRefused, TimedOut};
 use std::{io, iter};
 
 use etcd_client::Error as ClientError;
@@ -80,9 +81,14 @@ impl Cluster {
         if is_late(error) {
             return unreachable(endpoint, &message);
         }
-        if matches!(error, ClientError::GRpcStatus(status) if causes(status).any(is_timeout)) {
+        if matches!(error, ClientError::GRpcStatus(status) if has_cause(status, TimedOut)) {
             self.silent.record_timeout(endpoint);
             return no_connection(endpoint);
+        }
+        if let ClientError::GRpcStatus(status) = error
+            && has_cause(status, ConnectionRefused)
+        {
+            return self.explain_connection(endpoint, status);
         }
 
         match self.connector().page(endpoint, "/version", PageEncoding::Identity).await {
@@ -298,15 +304,15 @@ pub(super) fn not_etcd(endpoint: &Url) -> Finding {
         .help("name a client URL of a member; its port is 2379 by default")
 }
 
-fn is_timeout(error: &(dyn Error + 'static)) -> bool {
-    error.downcast_ref::<io::Error>().is_some_and(|error| error.kind() == io::ErrorKind::TimedOut)
+fn has_cause(error: &(dyn Error + 'static), kind: io::ErrorKind) -> bool {
+    causes(error).filter_map(<dyn Error>::downcast_ref::<io::Error>).any(|it| it.kind() == kind)
 }
 
 /// Whether a request failed after its connection was made, without an alert and without a response.
 fn is_hang_up(error: &(dyn Error + 'static)) -> bool {
     let is_connected = error.downcast_ref::<HttpError>().is_some_and(|error| !error.is_connect());
     let has_answered = causes(error).any(|cause| cause.to_string().contains("invalid HTTP"));
-    is_connected && !has_answered && tls_error(error).is_none() && !causes(error).any(is_timeout)
+    is_connected && !has_answered && tls_error(error).is_none() && !has_cause(error, TimedOut)
 }
 
 fn tls_error<'e>(error: &'e (dyn Error + 'static)) -> Option<&'e rustls::Error> {

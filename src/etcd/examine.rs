@@ -5,6 +5,8 @@ mod http;
 mod pages;
 mod settings;
 
+use crate::base::background::with_background;
+use futures_util::FutureExt as _;
 use std::time::Duration;
 
 use etcd_client::{Client, Error};
@@ -148,7 +150,8 @@ impl Cluster {
     pub(crate) async fn contact_soon(&self, url: &Url, limit: Duration) -> Contact {
         self.connector().network.prepare(url).await;
         let limit = limit + self.state().patience.new_connection();
-        self.ping(url, limit).await
+        // The status opens the gRPC connection, which the next observation will need.
+        with_background(self.status(url).map(drop), self.ping(url, limit)).await
     }
 
     async fn ping(&self, url: &Url, limit: Duration) -> Contact {

@@ -6,11 +6,11 @@ use etcd_client::Client;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 
+use super::ask_member::unobserved;
 use super::network::PortState;
 use super::{Cluster, timeouts};
 use crate::base::finding::{Code, Finding};
 use crate::base::url::{Url, Urls};
-use crate::cluster::member::MemberId;
 use crate::cluster::observation::LiveMember;
 
 impl Cluster {
@@ -35,14 +35,7 @@ impl Cluster {
 
         while let Some(answer) = lists.next().await {
             let Ok(list) = answer else { continue };
-            let members = list.0.members.iter().map(|member| LiveMember {
-                id: MemberId(member.id),
-                name: (!member.name.is_empty()).then(|| member.name.as_str().into()),
-                peer_urls: Urls::observed(&member.peer_ur_ls),
-                client_urls: Urls::observed(&member.client_ur_ls),
-                ..LiveMember::default()
-            });
-            return members.collect();
+            return list.0.members.iter().map(unobserved).collect();
         }
         Vec::new()
     }

@@ -1,14 +1,18 @@
 //! Observes a cluster once: queries all members concurrently.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use etcd_client::Client;
 use etcd_client::proto::PbMember;
+use futures_util::StreamExt as _;
 use futures_util::future::{join, join_all};
-use tokio::time::timeout;
+use futures_util::stream::FuturesUnordered;
+use tokio::time::{Instant, timeout, timeout_at};
 
 use super::answers::{ClusterAnswers, MemberAnswer};
-use super::ask_member::listed;
+use super::ask_member::{listed, unobserved};
+use super::connect::PageEncoding;
 use super::endpoint_error::EndpointError;
 use super::metrics::Metrics;
 use super::network::PortState;
@@ -22,6 +26,11 @@ use crate::evidence::databases::{Database, Databases};
 use crate::evidence::debug_log;
 use crate::evidence::links::BrokenLink;
 use crate::evidence::process::ProcessCounters;
+
+/// By how much a member must be later than twice the first answer, before its host may be off.
+const LATE: Duration = Duration::from_millis(50);
+
+type EndpointAnswers = BTreeMap<Url, Result<MemberAnswer, EndpointError>>;
 
 impl Cluster {
     /// Observes the whole cluster once, without writing to it.
@@ -95,7 +104,8 @@ impl Cluster {
         }
     }
 
-    /// Begins to poll the ports of the peers that each survivor lists, before any disk has named them.
+    /// Begins to poll the ports of the peers that each survivor lists, and announces them, before any disk has named
+    /// them.
     pub(crate) async fn watch_peers_of_survivors(&self) {
         let Settings { endpoints, members, cluster, .. } = &self.settings;
         let named: BTreeSet<_> = endpoints.iter().chain(members).collect();
@@ -108,6 +118,7 @@ impl Cluster {
             }
 
             for member in list.0.members.iter().filter(|it| it.id != from.member_id) {
+                self.announce([member]);
                 for url in member.client_ur_ls.iter().chain(&member.peer_ur_ls) {
                     self.silent.watch(&Url::observed(url));
                 }
@@ -125,7 +136,13 @@ impl Cluster {
     /// Asks a newly started member for its status, which etcd holds back until it is ready. Otherwise the next
     /// observation could query its peers before they have connected to it.
     pub async fn wait_for_start(&self, client_urls: &Urls) {
-        join_all(client_urls.iter().map(|url| self.status(url))).await;
+        let connector = self.connector();
+        // The request for a page opens the connection that the metrics will need.
+        let ask = |url| {
+            let page = connector.read_page(url, "/version", PageEncoding::Identity);
+            join(self.status(url), timeout(self.limit(url), page))
+        };
+        join_all(client_urls.iter().map(ask)).await;
         self.forget_pages();
     }
 
@@ -149,6 +166,7 @@ impl Cluster {
     /// Queries the client URLs and probes the peer ports of the members whose health needs more evidence.
     async fn ask_undecided(&self, answers: &mut ClusterAnswers) {
         let undecided = self.undecided(answers);
+        self.announce(&undecided);
         let urls = |urls: fn(&PbMember) -> &Vec<String>| -> BTreeSet<Url> {
             undecided.iter().flat_map(urls).map(|url| Url::observed(url)).collect()
         };
@@ -187,7 +205,7 @@ impl Cluster {
         }
 
         // Reconnect to endpoints that did not answer: a broken connection can hang forever.
-        state.clients.retain(|url, _| answered(url));
+        state.connections.retain(|url, _| answered(url));
         state.removed.retain(|_, url| !answered(url));
 
         let late = answers.clients.iter().filter(|(_, answer)| is_late(answer));
@@ -208,20 +226,65 @@ impl Cluster {
         }
     }
 
-    async fn ask_all(
-        &self,
-        endpoints: BTreeSet<Url>,
-    ) -> BTreeMap<Url, Result<MemberAnswer, EndpointError>> {
-        let questions =
-            endpoints.into_iter().filter(|url| !url.is_socket()).map(async |endpoint| {
-                self.connector().network.prepare(&endpoint).await;
-                let answer = match self.ask_member(&endpoint).await {
-                    Err(error) => Err(self.blame_tunnel(&endpoint, error).await),
-                    answer => answer,
-                };
-                (endpoint, answer)
-            });
-        join_all(questions).await.into_iter().collect()
+    async fn ask_all(&self, endpoints: BTreeSet<Url>) -> EndpointAnswers {
+        let began = Instant::now();
+        let questions = endpoints.iter().filter(|url| !url.is_socket()).map(async |endpoint| {
+            self.connector().network.prepare(endpoint).await;
+            let answer = match self.ask_member(endpoint).await {
+                Err(error) => Err(self.blame_tunnel(endpoint, error).await),
+                answer => answer,
+            };
+            (endpoint.clone(), answer)
+        });
+        let (mut open, mut answers) = (FuturesUnordered::from_iter(questions), BTreeMap::new());
+
+        while !answers.values().any(Result::is_ok)
+            && let Some((endpoint, answer)) = open.next().await
+        {
+            answers.insert(endpoint, answer);
+        }
+        // Later observations already know which ports are silent.
+        if self.state().members.is_empty() {
+            let late = Instant::now() + began.elapsed() + LATE;
+            while let Ok(Some((endpoint, answer))) = timeout_at(late, open.next()).await {
+                answers.insert(endpoint, answer);
+            }
+            self.look_for_late_members(&endpoints, &answers);
+        }
+
+        answers.extend(open.collect::<Vec<_>>().await);
+        answers
+    }
+
+    /// Announces the members that were `asked`, and begins to poll the peer ports of those that have not answered yet.
+    /// If their hosts are off, all their ports then time out together.
+    fn look_for_late_members(&self, asked: &BTreeSet<Url>, answers: &EndpointAnswers) {
+        for member in answers.values().flatten().flat_map(|answer| &answer.members) {
+            let mut urls = Urls::observed(&member.client_ur_ls).to_vec();
+            urls.retain(|url| asked.contains(url) && !url.is_socket());
+            if urls.is_empty() {
+                continue;
+            }
+
+            self.announce([member]);
+            if !urls.iter().any(|url| answers.contains_key(url)) {
+                member.peer_ur_ls.iter().for_each(|url| self.silent.watch(&Url::observed(url)));
+            }
+        }
+    }
+
+    fn announce<'a>(&self, members: impl IntoIterator<Item = &'a PbMember>) {
+        let members = members.into_iter().map(|member| (MemberId(member.id), unobserved(member)));
+        self.asked.send_modify(|asked| asked.extend(members));
+    }
+
+    /// Calls `tell` with the members that an observation asks, as soon as they are known. Never returns.
+    pub(crate) async fn follow_asked_members(&self, mut tell: impl FnMut(Vec<LiveMember>)) {
+        let mut asked = self.asked.subscribe();
+        // The sender lives as long as this call.
+        while asked.changed().await.is_ok() {
+            tell(asked.borrow_and_update().values().cloned().collect());
+        }
     }
 }
 

@@ -1,7 +1,6 @@
 //! Replaces a client's connections and certificates during a run, after a hook may have changed those on the hosts.
 
 use std::fmt;
-use std::panic::AssertUnwindSafe;
 use std::sync::{Arc, PoisonError};
 
 use futures_util::future::BoxFuture;
@@ -17,11 +16,11 @@ pub(crate) trait CredentialSource: fmt::Debug + Send + Sync {
 
 impl Cluster {
     pub(crate) fn with_credentials_from(self, source: Option<Arc<dyn CredentialSource>>) -> Self {
-        Self { credentials: source.map(AssertUnwindSafe), ..self }
+        Self { credentials: source, ..self }
     }
 
     pub(super) fn credential_source(&self) -> Option<Arc<dyn CredentialSource>> {
-        self.credentials.as_ref().map(|source| Arc::clone(source))
+        self.credentials.clone()
     }
 
     /// Returns a client for the same members that has no connection yet, and has read its certificates again.
@@ -35,18 +34,14 @@ impl Cluster {
 
         let observed = self.state().endpoints.clone();
         let members = self.settings.members.iter().cloned().chain(observed).collect();
-        holder.with_settings(Settings {
-            members,
-            ca_file,
-            cert_file,
-            key_file,
-            ..self.settings.clone()
-        })
+        let settings = Settings { members, ca_file, cert_file, key_file, ..self.settings.clone() };
+        // A host that is off has been waited for already.
+        Ok(Self { silent: Arc::clone(&self.silent), ..holder.with_settings(settings)? })
     }
 
     /// Closes this client's connections, and makes later ones as `other` does.
     pub(crate) fn take_connections(&self, other: &Self) {
         *self.connector.lock().unwrap_or_else(PoisonError::into_inner) = other.connector();
-        self.state().clients.clear();
+        self.state().connections.clear();
     }
 }

@@ -17,7 +17,7 @@ const RECENT: Duration = CONNECT.saturating_mul(2).saturating_add(Duration::from
 
 /// The ports that are polled, each with its last attempt. A poll ends with its first answer, or when this is dropped.
 #[derive(Debug, Default)]
-pub(super) struct SilentPorts {
+pub(crate) struct SilentPorts {
     network: Network,
     polls: Mutex<BTreeMap<Url, watch::Receiver<Option<ConnectionAttempt>>>>,
 }
@@ -34,7 +34,7 @@ impl SilentPorts {
     }
 
     /// Begins to poll a port that may be silent.
-    pub(super) fn watch(&self, url: &Url) {
+    pub(crate) fn watch(&self, url: &Url) {
         self.start(url, None);
     }
 
@@ -46,7 +46,7 @@ impl SilentPorts {
 
     /// Whether the background poll of this port still gets no answer. Returns false, without connecting, if the port is
     /// not polled.
-    pub(super) async fn is_silent(&self, url: &Url) -> bool {
+    pub(crate) async fn is_silent(&self, url: &Url) -> bool {
         self.latest(url).await == Some(PortState::Silent)
     }
 

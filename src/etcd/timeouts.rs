@@ -7,7 +7,7 @@ use crate::base::url::Url;
 
 /// How long a host may take to accept a connection. That needs one round trip and no work of etcd, so a host that
 /// is switched off costs no more than this.
-pub(super) const CONNECT: Duration = Duration::from_secs(1);
+pub(crate) const CONNECT: Duration = Duration::from_secs(1);
 
 /// How long a member may take to answer. A first request needs three round trips with TLS, and a busy member may
 /// stand still for a second.

@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, PoisonError};
-use std::{fmt, mem};
+use std::{fmt, mem, slice};
 
 /// The files that were fetched from one host. They may hold secrets, so their text is never serialized or printed.
 #[derive(Default)]
@@ -64,6 +64,11 @@ impl FetchedFiles {
     pub(crate) fn matching(&self, pattern: &str) -> &[FetchedFile] {
         if let Some(files) = self.matches.get(pattern) {
             return files;
+        }
+        // A wildcard may have fetched this very file.
+        let mut fetched = self.matches.values().flatten();
+        if let Some(file) = fetched.find(|file| Self::literal(&file.path) == pattern) {
+            return slice::from_ref(file);
         }
         self.lacking.lock().unwrap_or_else(PoisonError::into_inner).insert(pattern.into());
         &[]

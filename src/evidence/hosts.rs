@@ -60,6 +60,7 @@ pub(crate) use kubespray::{KubesprayFile, MemberCertificate};
 pub(crate) use last_start::HostReport;
 pub(crate) use last_start::{EtcdProcessState, LastStart, OpenFiles, UnusedData};
 pub(crate) use probed_entry::ProbedEntry;
+pub use readiness::ProbeScope;
 pub(crate) use readiness::{
     ChangedFile, CheckedKeyPair, EtcdTool, EtcdTools, FileChange, FileState, HostReadiness,
     ListeningSocket, PeerReachability, RejectedSettings, image_version,

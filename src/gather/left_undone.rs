@@ -4,7 +4,7 @@ use crate::backend::keys::{installs, last_apply};
 use crate::backend::{Etcd, HostOperations};
 use crate::base::finding::{Code, Finding};
 use crate::cluster::observation::Observation;
-use crate::evidence::hosts::MemberSites;
+use crate::evidence::hosts::{MemberSites, ProbeScope};
 use crate::evidence::installs::InstallRecords;
 use crate::evidence::recording::{Evidence, Recording};
 use crate::gather::{TopologyWithHosts, host_facts, local_settings};
@@ -48,7 +48,7 @@ pub(crate) async fn left_undone(
         return left;
     }
 
-    now.evidence.hosts = host_facts(file.hosts, &now).await;
+    now.evidence.hosts = host_facts(file.hosts, &now, &ProbeScope::Changes([].into())).await;
     find(file.topology, &now, request)
 }
 
@@ -59,7 +59,7 @@ fn has_seen_all_hosts(plan: &Plan) -> bool {
     let doubts = [Code::ResumingApply, Code::SettingsDifferFromFile, Code::RenewalLeftOut];
     !plan.is_recovery()
         && !plan.findings.iter().any(|finding| finding.is_any_of(&doubts))
-        && plan.requires().prepare.is_empty()
+        && (plan.requires().prepare.is_empty() || plan.provisions_new_hosts())
 }
 
 /// Returns what the plan saw on the hosts whose members it does not start. The run has verified each start.

@@ -1,12 +1,12 @@
 //! Observes a cluster for a command. Waits for elections and starts to finish, and until silent members can be
 //! recognized.
 
-use std::future::pending;
 use std::time::Duration;
 
 use futures_util::future::{join, join_all};
 
-use crate::backend::Etcd;
+use crate::backend::{Etcd, HostOperations};
+use crate::base::background::with_background;
 use crate::base::finding::{Code, Finding, Severity};
 use crate::base::help::{HintPremise, HintTask};
 use crate::base::url::Urls;
@@ -59,15 +59,18 @@ pub(super) async fn while_watching_for_silence<T>(
     cluster: &impl Etcd,
     work: impl Future<Output = T>,
 ) -> T {
-    let watch = async {
-        cluster.watch_for_silence().await;
-        pending().await
-    };
-    tokio::select! {
-        biased;
-        done = Box::pin(work) => done,
-        never = Box::pin(watch) => never,
-    }
+    with_background(cluster.watch_for_silence(), work).await
+}
+
+/// Runs `work`, which observes the cluster, and logs in to the host of each member as soon as it is asked. A host that
+/// is off then lets etcd's ports and ssh's time out together.
+pub(crate) async fn while_logging_in<T>(
+    cluster: &impl Etcd,
+    hosts: &impl HostOperations,
+    work: impl Future<Output = T>,
+) -> T {
+    let logins = cluster.follow_asked_members(|members| hosts.log_in_ahead_for(members));
+    with_background(logins, work).await
 }
 
 /// Repeats the observation, for a limited time, while members are starting, connecting, electing a leader, or may turn

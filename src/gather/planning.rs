@@ -8,11 +8,11 @@ use crate::base::finding::{Code, Finding};
 use crate::base::help::Hint;
 use crate::base::json;
 use crate::cluster::observation::Observation;
-use crate::evidence::hosts::MemberSites;
+use crate::evidence::hosts::{MemberSites, ProbeScope};
 use crate::evidence::recording::Recording;
 use crate::evidence::remains::RecoveryEvidence;
 use crate::gather::hosts::check_hosts;
-use crate::gather::look::is_no_answer;
+use crate::gather::look::{is_no_answer, while_logging_in};
 use crate::gather::outage::{self, PlanResult};
 use crate::gather::remains::survey;
 use crate::gather::{self, TopologyWithHosts, lost_members};
@@ -36,12 +36,15 @@ pub async fn plan_live(
     cluster: &impl Etcd,
     hosts: &mut impl HostOperations,
 ) -> Result<(Plan, HostCheck), Vec<Finding>> {
-    if request.reads_hosts(file) {
-        hosts.log_in_ahead().await;
-    }
-
     let with_hosts = TopologyWithHosts { topology: file, hosts: &*hosts };
-    let (recording, silence) = match gather::recording(Some(with_hosts), cluster).await {
+    let observing = Box::pin(gather::recording(Some(with_hosts), cluster));
+    let observed = if request.reads_hosts(file) {
+        while_logging_in(cluster, &*hosts, observing).await
+    } else {
+        observing.await
+    };
+
+    let (recording, silence) = match observed {
         Ok(recording) => (recording, None),
         // Expired certificates may be why the cluster cannot be observed.
         Err(why) if is_no_answer(&why) || file.tls.is_some() => {
@@ -150,7 +153,7 @@ impl<E: Etcd, H: HostOperations> Gatherer<'_, E, H> {
 
         match &recording.evidence.hosts {
             Some(hosts) => Some(hosts.clone()),
-            None => gather::host_facts(&*self.hosts, recording).await,
+            None => gather::host_facts(&*self.hosts, recording, &ProbeScope::Whole).await,
         }
     }
 
@@ -169,6 +172,7 @@ impl<E: Etcd, H: HostOperations> Gatherer<'_, E, H> {
         let (file, cluster, hosts) = (self.file, self.cluster, &*self.hosts);
         self.gathered.fetched.insert((&missing).into());
         let recording = &mut self.gathered.recording;
+        let scope = &request.probe_scope();
 
         match missing {
             MissingEvidence::Remains => self.fetch_remains(request).await?,
@@ -181,10 +185,10 @@ impl<E: Etcd, H: HostOperations> Gatherer<'_, E, H> {
                 recording.evidence.data = cluster.verify(&recording.live).await.comparison;
             }
             MissingEvidence::HostFacts => {
-                recording.evidence.hosts = gather::host_facts(hosts, recording).await;
+                recording.evidence.hosts = gather::host_facts(hosts, recording, scope).await;
             }
             MissingEvidence::Crashes => {
-                let facts = gather::host_facts(hosts, recording).await;
+                let facts = gather::host_facts(hosts, recording, scope).await;
                 if facts.as_ref().is_some_and(MemberSites::have_crashes) {
                     recording.evidence.hosts = facts;
                     self.gathered.forget_checks();
@@ -193,7 +197,7 @@ impl<E: Etcd, H: HostOperations> Gatherer<'_, E, H> {
             MissingEvidence::NewHosts(new_cluster) => {
                 let recorded = recording.evidence.recorded_settings();
                 (recording.evidence.hosts, recording.evidence.listening) = tokio::join!(
-                    hosts.facts(&new_cluster, &recorded),
+                    hosts.facts(&new_cluster, &recorded, &ProbeScope::Whole),
                     gather::listening(file, &recording.live, cluster)
                 );
             }

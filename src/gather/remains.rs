@@ -8,17 +8,18 @@ use futures_util::future::join_all;
 use crate::backend::{Etcd, HostOperations};
 use crate::base::finding::{Code, Finding, Severity};
 use crate::base::url::Url;
-use crate::cluster::member::{MemberId, Name};
+use crate::cluster::member::Name;
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::quorum::Standing;
 use crate::cluster::survey::{DiskState, Survey};
 use crate::etcd::backup_source;
 use crate::evidence::disks::DiskInspections;
-use crate::evidence::lost_members::LostMemberTraces;
 use crate::evidence::recording::Recording;
 use crate::evidence::remains::{HalfDoneRestore, RecoveryEvidence};
 use crate::evidence::v2::{Inspection, V2KeysReport};
-use crate::gather::look::{START, look_until_settled, while_watching_for_silence};
+use crate::gather::look::{
+    START, look_until_settled, while_logging_in, while_watching_for_silence,
+};
 use crate::gather::{lost_members, resolve_host_names};
 use crate::plan::Plan;
 use crate::plan::purpose::PlanPurpose;
@@ -30,33 +31,23 @@ use crate::topology::{MemberSpec, Topology};
 /// How long the disks of a survey count as current. That covers planning, and not an operator who reads the plan.
 const DISKS_LAST: Duration = Duration::from_secs(10);
 
-/// What the hosts have shown of a lost cluster at one moment.
+/// What the disks of a lost cluster have shown at one moment.
 #[derive(Debug)]
 pub struct DiskReading {
-    pub(crate) disks: DiskInspections,
-    pub(crate) lost_members: BTreeMap<MemberId, LostMemberTraces>,
+    disks: DiskInspections,
     read_at: Duration,
 }
 
-impl DiskReading {
-    /// Returns what the hosts of a recovery show now. They are read again unless the `earlier` reading is still current.
-    pub(crate) async fn current(
-        earlier: Option<Self>,
-        plan: &Plan,
-        cluster: &impl Etcd,
-        hosts: &impl HostOperations,
-    ) -> Self {
-        let now = cluster.now();
-        if let Some(earlier) = earlier.filter(|it| now.saturating_sub(it.read_at) < DISKS_LAST) {
-            let search = lost_members::search(plan, earlier.lost_members, cluster, hosts);
-            return Self { lost_members: Box::pin(search).await, ..earlier };
-        }
-
-        let (disks, lost_members) = tokio::join!(
-            Box::pin(hosts.inspect_disks(&plan.topology)),
-            Box::pin(lost_members::search(plan, BTreeMap::new(), cluster, hosts))
-        );
-        Self { disks, lost_members, read_at: cluster.now() }
+/// Returns the disks of a recovery. They are read again unless the `earlier` reading is still current.
+pub(crate) async fn current_disks(
+    earlier: Option<DiskReading>,
+    topology: &Topology,
+    cluster: &impl Etcd,
+    hosts: &impl HostOperations,
+) -> DiskInspections {
+    match earlier.filter(|it| cluster.now().saturating_sub(it.read_at) < DISKS_LAST) {
+        Some(earlier) => earlier.disks,
+        None => hosts.inspect_disks(topology).await,
     }
 }
 
@@ -76,8 +67,9 @@ pub async fn survey(
     let began = cluster.now();
     remains.survey.observed_at = cluster.date();
 
-    let mut disks = while_watching_for_silence(cluster, hosts.inspect_disks(topology)).await;
-    let (as_read, read_at) = (disks.clone(), cluster.now());
+    let inspecting = while_watching_for_silence(cluster, hosts.inspect_disks(topology));
+    let mut disks = while_logging_in(cluster, hosts, inspecting).await;
+    let reading = DiskReading { disks: disks.clone(), read_at: cluster.now() };
     // The plan reports a lost host. But if that host answers, the operator must hear why its disk was not read.
     let is_lost =
         |name: &Name| remains.survey.lost.contains(name) && disks.hosts.unreachable.contains(name);
@@ -102,8 +94,7 @@ pub async fn survey(
         remains.lost_members = lost_members;
     }
 
-    let lost_members = remains.lost_members.clone();
-    Ok((remains, DiskReading { disks: as_read, lost_members, read_at }))
+    Ok((remains, reading))
 }
 
 /// Adds the inspections of the disks to `remains`, with the highest revision of any data that has served clients.

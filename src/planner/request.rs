@@ -2,6 +2,7 @@
 
 use crate::cluster::member::Name;
 use crate::evidence::databases::LeastFree;
+use crate::evidence::hosts::ProbeScope;
 use crate::plan::diff::Requests;
 use crate::topology::TopologyFile;
 
@@ -112,6 +113,16 @@ impl PlanRequest {
     /// Whether the plan reads all hosts. Only they show whether the file's `tls` section has changed.
     pub(crate) fn reads_hosts(&self, file: &TopologyFile) -> bool {
         self.drift.reads_hosts() || (file.tls.is_some() && self.change().is_some())
+    }
+
+    /// Returns which hosts must be tested for a start or a stop, as far as the flags show.
+    pub(crate) fn probe_scope(&self) -> ProbeScope {
+        match self.change() {
+            Some(asked) if !asked.reboots => {
+                ProbeScope::Changes(&asked.members.restart | &asked.members.replace)
+            }
+            _ => ProbeScope::Whole,
+        }
     }
 
     /// Whether the request is only to match the file: no flag names members or asks for a bootstrap.

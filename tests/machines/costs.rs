@@ -7,16 +7,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 
 use crate::bed;
-use crate::cluster::make_leader;
+use crate::cluster::{endpoint, make_leader};
 use crate::layouts::Layout;
 use crate::operator::{self, Output, apply, plan};
 
-const PLAN: Costs = Costs { logins: 3, round_trips: 7, scripts_kib: 190, programs: 0 };
+const PLAN: Costs = Costs { logins: 3, round_trips: 3, scripts_kib: 190, programs: 0 };
 const ROLLING_CHANGE: Costs = Costs { logins: 3, round_trips: 31, scripts_kib: 250, programs: 0 };
 const REPLACEMENT: Costs = Costs { logins: 4, round_trips: 13, scripts_kib: 290, programs: 0 };
 /// Until the first member serves. After that, timing decides whether a learner stalls and is restarted. Two of the
 /// logins are the attempts to reach the lost hosts.
 const RECOVERY: Costs = Costs { logins: 5, round_trips: 65, scripts_kib: 260, programs: 1 };
+const DEAD_HOST_TIMEOUTS: usize = 1;
 
 #[derive(Clone, Copy, Debug)]
 struct Costs {
@@ -44,6 +45,10 @@ pub(crate) fn run(_: &Layout) {
     operator::set_variable("ETCD_SNAPSHOT_COUNT", "20000");
     ROLLING_CHANGE.assert_covers(&apply("", 0));
 
+    // Only the member list names the first dead host. The second is also an endpoint.
+    replace_dead(4, 3, "");
+    replace_dead(3, 4, &format!("--endpoints {}", [1, 2, 3].map(endpoint).join(",")));
+
     for (lost, spare) in [(2, 3), (4, 5)] {
         bed::run(lost, "systemctl stop etcd");
         bed::cut(lost);
@@ -53,6 +58,28 @@ pub(crate) fn run(_: &Layout) {
     assert_eq!(Costs::in_log(&applied.all).logins, RECOVERY.logins, "logins of the whole recovery");
     applied.all.truncate(applied.all.find("start h1: 1 voter").unwrap());
     RECOVERY.assert_covers(&applied);
+}
+
+/// Replaces a member whose host is off, and leaves that host as a spare.
+fn replace_dead(dead: usize, spare: usize, more: &str) {
+    bed::run(dead, "systemctl disable --now etcd");
+    bed::cut(dead);
+    operator::replace(dead, spare);
+    assert_eq!(timeouts(&apply(more, 0).all, dead), DEAD_HOST_TIMEOUTS);
+
+    bed::power_on(dead);
+    bed::run(dead, "rm -r /var/lib/etcd/default/member");
+}
+
+/// Counts the waits for a host that is off. The first wait for its login is free if the login began before etcd's port
+/// had timed out.
+fn timeouts(log: &str, host: usize) -> usize {
+    let address = bed::address(host);
+    let status = format!("gRPC https://{address}:2379 Maintenance/Status: ");
+    let (before, _) = log.split_once(&format!("{status}after")).unwrap();
+    let overlaps = before.contains(&format!("starting ssh to {address}"));
+    let of_ssh = log.matches(&format!("waiting for ssh to {address}")).count();
+    log.matches(&format!("{status}begins")).count() + of_ssh - usize::from(overlaps)
 }
 
 impl Costs {

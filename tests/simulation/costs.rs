@@ -9,9 +9,9 @@ use crate::story::Story;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Costs {
-    /// Each takes three sequential round trips to the members.
+    /// Each takes one round trip to the members, or two with etcd 3.4.
     pub observations: u32,
-    /// The comparisons of the members' hashes, each of three round trips for a small database.
+    /// The comparisons of the members' hashes, each of one round trip for a small database that is idle.
     pub comparisons: u32,
     /// The sum of the engine's sleeps. Unlike the elapsed time, it also shows one that a later wait absorbs.
     pub slept_ms: u128,

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use futures_util::future::OptionFuture;
+
 use crate::apply::operator::Operator;
 use crate::apply::session::ApplySession;
 use crate::apply::session::changed_members::StartedWith;
@@ -81,14 +83,19 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// Reads the records of earlier runs from the cluster, and inherits the progress of an interrupted run of this
     /// change.
     pub(super) async fn read_intent(&mut self, observation: &Observation) -> Result<(), Finding> {
-        if self.plan.hooks().program(Hook::AfterStart).is_some() {
-            let members = out_of_service::read(&*self.etcd, observation).await;
-            self.auxiliary.hooks.out_of_service.extend(members);
-        }
-        self.auxiliary.installs.records =
-            installs::read(&*self.etcd, observation).await.unwrap_or_default();
+        let etcd = &*self.etcd;
+        let has_hook = self.plan.hooks().program(Hook::AfterStart).is_some();
+        let (out_of_service, installs, earlier, settings, change) = tokio::join!(
+            OptionFuture::from(has_hook.then(|| out_of_service::read(etcd, observation))),
+            installs::read(etcd, observation),
+            Box::pin(last_apply::intent(etcd, observation)),
+            Box::pin(last_apply::settings(etcd, observation)),
+            Box::pin(last_apply::change(etcd, observation)),
+        );
+        self.auxiliary.hooks.out_of_service.extend(out_of_service.into_iter().flatten());
+        self.auxiliary.installs.records = installs.unwrap_or_default();
 
-        let earlier = last_apply::intent(&*self.etcd, observation).await?;
+        let earlier = earlier?;
         let own = self.plan.intent(Restarted::default());
         let mut continues_reboots = false;
         if self.plan.reboots_hosts() {
@@ -117,14 +124,13 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         let begun = earlier.iter().flat_map(|intent| intent.continued_by(&scope));
         self.record.continued = begun.filter(|begun| **begun != scope).cloned().collect();
 
-        self.read_settings(observation).await;
+        self.inherit_settings(settings.ok(), observation);
         if let Some(earlier) = earlier.as_ref().filter(|earlier| earlier.is_same_change(&own)) {
             self.inherit_joins(earlier, observation);
         }
         self.continue_review_without_hosts(&scope);
         self.record.read.clone_from(&observation.last_apply);
-        self.record.earlier_change =
-            last_apply::change(&*self.etcd, observation).await.unwrap_or_default();
+        self.record.earlier_change = change.unwrap_or_default();
         self.inherit_changed_members(earlier.as_ref(), &own, observation);
 
         self.classify_record(earlier.as_ref(), &own, continues_reboots, observation);

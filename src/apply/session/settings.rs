@@ -45,9 +45,13 @@ impl SettingsState {
 }
 
 impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
-    /// Reads the settings record from the cluster. If that fails, the run continues with the plan's copy or with none,
+    /// Takes over the settings record of the cluster. If it was unreadable, the run continues with the plan's copy or with none,
     /// which costs extra restarts at worst.
-    pub(super) async fn read_settings(&mut self, observation: &Observation) {
+    pub(super) fn inherit_settings(
+        &mut self,
+        stored: Option<SettingsRecord>,
+        observation: &Observation,
+    ) {
         let planned = || {
             let base = self.plan.settings_base().cloned().unwrap_or_default();
             SettingsRecord {
@@ -56,8 +60,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
                 ..SettingsRecord::default()
             }
         };
-        let stored =
-            last_apply::settings(&*self.etcd, observation).await.unwrap_or_else(|_| planned());
+        let stored = stored.unwrap_or_else(planned);
 
         // The survivor of a recovery in place keeps its ids, but may have missed the last writes of the record.
         let mut current = stored.clone();

@@ -140,6 +140,10 @@ impl Etcd for Cluster {
         self.is_silent(member).await
     }
 
+    async fn follow_asked_members(&self, tell: impl FnMut(Vec<LiveMember>)) {
+        self.follow_asked_members(tell).await;
+    }
+
     async fn watch_for_silence(&self) {
         tokio::join!(self.count_traffic(), self.watch_peers_of_survivors());
     }

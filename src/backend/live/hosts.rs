@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::backend::{HostOperations, OnCopy};
 use crate::base::finding::Finding;
 use crate::base::text::{Say, Text};
-use crate::cluster::observation::Observation;
+use crate::cluster::observation::{LiveMember, Observation};
 use crate::drivers::{Machines, Script};
 use crate::evidence::disks::DiskInspections;
 use crate::evidence::hosts::{self, ApiReadiness, ApiServer};
@@ -32,16 +32,17 @@ impl Machines {
 }
 
 impl HostOperations for Machines {
-    async fn log_in_ahead(&self) {
-        Box::pin(self.log_in_ahead()).await;
+    fn log_in_ahead_for(&self, members: Vec<LiveMember>) {
+        self.log_in_ahead_for(members);
     }
 
     async fn facts(
         &self,
         live: &Observation,
         recorded: &SettingsBase,
+        scope: &hosts::ProbeScope,
     ) -> Option<hosts::MemberSites> {
-        self.host_facts(live, recorded).await
+        self.host_facts(live, recorded, scope).await
     }
 
     fn local_settings(&self, job: &Job) -> Option<HostSettings> {

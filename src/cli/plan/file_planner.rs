@@ -60,10 +60,14 @@ impl<'a> FilePlanner<'a> {
         }
 
         let request = request(wanted, &args.requests, args.hosts);
+        let machines = &mut wanted.machines(console);
+        // The client may need logins of its own, which these overlap.
+        if request.reads_hosts(&wanted.file) {
+            machines.log_in_ahead();
+        }
         let cluster = args.connection.cluster(Some(wanted), console).await?;
         let flags = EvidenceFlags::default();
         let patience = wanted.topology.policy.step_timeout.0;
-        let machines = &mut wanted.machines(console);
         let (plan, _) =
             plan_file(wanted, &request, flags, patience, (&cluster, machines), console).await?;
         Ok(plan)

@@ -14,6 +14,7 @@ use crate::evidence::hosts::{HostFacts, MemberSites};
 use crate::evidence::recording::Evidence;
 use crate::gather::status::examine;
 use crate::report::{ClusterStatus, HostStatus};
+use std::sync::Arc;
 
 /// What `status` has found out about a cluster.
 pub(super) enum ExaminedCluster {
@@ -84,10 +85,15 @@ async fn members_and_hosts(
     let login = &args.login;
     let (cluster, route) = &args.connection.reach(wanted, &login.ssh, login.hosts, console).await?;
     let endpoints = &cluster.as_ref().map(|it| it.settings().endpoints.clone()).unwrap_or_default();
-    let source = HostSource { login, wanted, route, endpoints, skips_unlisted: true, console };
+    let dialer = &Arc::default();
+    let source =
+        HostSource { login, wanted, route, endpoints, skips_unlisted: true, dialer, console };
 
     let examined = match cluster {
-        Ok(cluster) => examine(cluster, wanted.map(|it| &it.topology), args.check_data).await,
+        Ok(cluster) => {
+            let examining = examine(cluster, wanted.map(|it| &it.topology), args.check_data);
+            source.while_logging_in(cluster, Box::pin(examining)).await
+        }
         Err(why) => Err(why.clone().into()),
     };
     let status = match examined {

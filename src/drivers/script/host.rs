@@ -30,6 +30,8 @@ pub(in crate::drivers) struct ScriptInputs {
     pub may_write_settings: bool,
     /// The edited settings files, for a script over ssh, which does not compare settings.
     pub files: Vec<FileWrite>,
+    /// Whether a running etcd stays although `files` are written, because it would ignore that change.
+    pub keeps_process: bool,
     /// The update to the host's saved original settings, if they change.
     pub originals: Option<OriginalsWrite>,
     /// Whether the driver knows that nothing starts the stopped member again.

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, join_all};
 
 use crate::base::amount::{now, seconds};
 use crate::base::finding::{Code, Finding};
@@ -140,23 +140,38 @@ impl SshGateway {
         }
 
         let mut tried = BTreeSet::new();
-        let mut spare = Vec::new();
-        let mut failures = Vec::new();
-        let mut has_member = false;
-        for url in all.iter().filter(|url| tried.insert(self.tunnels.host_of(url))) {
-            let host = self.tunnels.host_of(url);
-            let attempt = async {
-                let root = self.root_shell(url).await?;
-                let Some(etcd) = member_at(&CredentialProbe::new(&root, &host), &all).await? else {
-                    spare.push((root, host.clone()));
-                    return Err(no_member(&host));
-                };
-                has_member = true;
-                self.with_credentials(&root, &host, &etcd, settings).await
-            };
-            match Box::pin(attempt).await {
-                Ok(cluster) => return Ok(cluster),
-                Err(why) => failures.push(why),
+        let urls = Vec::from_iter(all.iter().filter(|url| tried.insert(self.tunnels.host_of(url))));
+        let search = async |url: &Url| {
+            let (root, host) = (self.root_shell(url).await?, self.tunnels.host_of(url));
+            // An only host is worth ssh's whole timeout.
+            if urls.len() > 1 && !self.is_tunnelled {
+                root.check_is_on(&host).await?;
+            }
+            let etcd = member_at(&CredentialProbe::new(&root, &host), &all).await?;
+            Ok::<_, Finding>((root, host, etcd))
+        };
+
+        let (mut spare, mut failures, mut has_member) = (Vec::new(), Vec::new(), false);
+        let mut left = urls.as_slice();
+        while !left.is_empty() {
+            // A bare host suggests a new cluster, so the others are then searched together.
+            let (next, rest) = left.split_at(if spare.is_empty() { 1 } else { left.len() });
+            left = rest;
+            for found in join_all(next.iter().map(|url| Box::pin(search(url)))).await {
+                match found {
+                    Ok((root, host, Some(etcd))) => {
+                        has_member = true;
+                        match Box::pin(self.with_credentials(&root, &host, &etcd, settings)).await {
+                            Ok(cluster) => return Ok(cluster),
+                            Err(why) => failures.push(why),
+                        }
+                    }
+                    Ok((root, host, None)) => {
+                        failures.push(no_member(&host));
+                        spare.push((root, host));
+                    }
+                    Err(why) => failures.push(why),
+                }
             }
         }
 

@@ -5,6 +5,7 @@ mod failure;
 mod master;
 mod password;
 mod ssh_options;
+mod turns;
 
 use std::collections::BTreeSet;
 use std::fs::Permissions;
@@ -16,8 +17,10 @@ use std::{env, io, mem};
 
 use tempfile::TempDir;
 use tokio::process::Command;
+use tokio::time::Instant;
 
 use crate::base::finding::{Code, Finding};
+use crate::base::url::Url;
 use crate::drivers::LoginTerminal;
 use crate::drivers::ssh::shell::{
     FIRST_COMMAND, LoginGreeting, PROMPT, RootShell, SSH_FAILED, ShellFailure,
@@ -26,12 +29,13 @@ use crate::drivers::subprocess::without_password;
 use crate::evidence::debug_log;
 use crate::topology::Ssh;
 
-use failure::{cannot_work, has_answered, needs_password, rejects_password};
+use failure::{cannot_work, has_answered, is_rejected, needs_password, rejects_password};
 use password::{PASSWORD, SudoPassword};
 use ssh_options::SshHostConfig;
 
-pub(super) use failure::{FailedLogin, lost_connection};
+pub(super) use failure::{FailedLogin, does_not_answer, lost_connection};
 pub(super) use master::{ForwardingError, SshMaster};
+pub(super) use turns::with_turn;
 
 /// How long a host may take from accepting the connection to running the shell.
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(60);
@@ -59,7 +63,7 @@ pub(super) struct SshLogin {
 
 /// A host, with the ssh arguments and configuration that reach it.
 #[derive(Debug)]
-struct SshDestination {
+pub(super) struct SshDestination {
     host: String,
     /// The host name or alias on ssh's command line.
     name: String,
@@ -72,13 +76,13 @@ struct SshDestination {
     _folder: Option<TempDir>,
 }
 
-/// An ssh process whose greeting has not been read yet.
+/// A login that has come as far as it can without a password.
 #[derive(Debug)]
-pub(super) struct PendingLogin {
+pub(super) struct FirstContact {
     to: SshDestination,
     shell: RootShell,
-    /// How long the greeting may take.
-    limit: Duration,
+    greeting: Result<LoginGreeting, ShellFailure>,
+    at: Instant,
 }
 
 /// Why a login gave no root shell.
@@ -100,32 +104,10 @@ impl SshLogin {
         Self { socket, ..self.clone() }
     }
 
-    /// Starts ssh without waiting for the login. Skips a host behind a jump host, which may be busy with the tunnels'
-    /// logins, and drops connections if too many arrive at once.
-    pub(super) async fn begin(&self, host: &str) -> Option<PendingLogin> {
-        self.destination(host).await.ok().filter(|to| to.config.jump_host().is_none())?.begin().ok()
-    }
-
-    /// Starts a login that is given up if the host has not answered within `limit`.
-    pub(super) async fn begin_within(&self, host: &str, limit: Duration) -> Option<PendingLogin> {
-        let begun = self.destination(host).await.and_then(SshDestination::begin).ok()?;
-        Some(PendingLogin { limit: limit.min(begun.limit), ..begun })
-    }
-
-    /// Opens a root shell on a host, continuing `begun` if given. Logs in again with a password if sudo needs one.
-    pub(super) async fn open(
-        &self,
-        host: &str,
-        begun: Option<PendingLogin>,
-    ) -> Result<RootShell, NoRootShell> {
-        let begun = match begun {
-            Some(begun) => Ok(begun),
-            None => self.destination(host).await.and_then(SshDestination::begin),
-        };
-        let PendingLogin { to, mut shell, limit } =
-            begun.map_err(|why| NoRootShell { why, has_answered: false })?;
-
-        let shell = match shell.greeting(limit).await {
+    /// Turns a first contact into a root shell. Logs in again with a password if sudo needs one.
+    pub(super) async fn finish(&self, contact: FirstContact) -> Result<RootShell, NoRootShell> {
+        let FirstContact { to, shell, greeting, .. } = contact;
+        let shell = match greeting {
             Ok(LoginGreeting::Ready) => shell,
             Err(broken) if !needs_password(&broken) => {
                 let has_answered = has_answered(&broken, &to);
@@ -262,8 +244,17 @@ impl SshLogin {
 impl SshDestination {
     /// Starts the login with `sudo -n`. sudo must not prompt before a password is known, because PAM counts an
     /// unanswered prompt as a wrong password.
-    fn begin(self) -> Result<PendingLogin, Finding> {
-        Ok(PendingLogin { shell: self.spawn("-n")?, limit: self.limit(), to: self })
+    pub(super) async fn dial(self) -> Result<FirstContact, Finding> {
+        let mut shell = self.spawn("-n")?;
+        let greeting = shell.greeting(self.limit()).await;
+        Ok(FirstContact { to: self, shell, greeting, at: Instant::now() })
+    }
+
+    /// The address of sshd, unless a jump host or a proxy makes the connection.
+    pub(super) fn direct_port(&self) -> Option<Url> {
+        let name = self.config.host_name().filter(|_| self.config.jump_host().is_none())?;
+        let name = if name.contains(':') { format!("[{name}]") } else { name.to_owned() };
+        Url::parse(&format!("http://{name}:{}", self.config.port())).ok()
     }
 
     /// Starts ssh with a command that opens a root shell.
@@ -292,6 +283,22 @@ impl SshDestination {
         let login = if self.config.has_master() { MASTER_TIMEOUT } else { LOGIN_TIMEOUT };
         self.config.connect_timeout().saturating_add(login)
     }
+}
+
+impl FirstContact {
+    /// Whether the login has failed without any sign of the host. One that a jump host has rejected does not count.
+    pub(super) fn is_unanswered(&self) -> bool {
+        self.greeting.as_ref().is_err_and(|why| !has_answered(why, &self.to) && !is_rejected(why))
+    }
+
+    pub(super) fn age(&self) -> Duration {
+        self.at.elapsed()
+    }
+}
+
+/// After how long a login is late, if the `slowest` one to another host has ended.
+pub(super) fn late_after(slowest: Duration) -> Duration {
+    slowest.mul_f32(1.5)
 }
 
 /// Whether a path has no character that is special to a shell or to ssh.

@@ -10,10 +10,13 @@ use crate::plan::job::Job;
 impl SshDriver {
     pub(in crate::drivers) async fn find_lost_member(&self, job: &Job, wait: HostWait) -> OldHost {
         let host = &job.place().host;
-        // The login to a host of the file is shared with work that needs the full timeout.
+        // A host of the file is needed for other work, which gives it the full timeout.
         let is_in_file = self.topology.members.iter().any(|entry| entry.address() == host);
-        if wait == HostWait::Short && !is_in_file {
-            self.client.limit_next_login(host).await;
+        if wait == HostWait::Short
+            && !is_in_file
+            && let Err(why) = self.client.check_answers_soon(host).await
+        {
+            return OldHost::Unread(why.message);
         }
         self.search_old_host(job).await.unwrap_or_else(|why| OldHost::Unread(why.message))
     }

@@ -1,5 +1,6 @@
 //! Performs a job over ssh: probes the host again, and sends a script.
 
+use crate::etcd_config::SettingName;
 use std::time::Duration;
 
 use futures_util::future::{Either, select};
@@ -161,6 +162,7 @@ impl SshDriver {
             let changes = self.checked_changes(job, &mut probed).await?;
             // Rebuild the inputs, because the check may have added facts about a container.
             inputs = ScriptInputs::probed(job, &probed.facts);
+            inputs.keeps_process = job.begins_a_cluster() && ignores(&probed.facts, &changes);
             if let Some(originals) = &job.approval.originals {
                 inputs.originals = probed.originals_for_start(job, originals, &changes);
             }
@@ -178,7 +180,8 @@ impl SshDriver {
         self.while_checking_next_host(job, self.client.run(&script, say)).await?;
 
         if gets_settings && verify_start::is_needed(job) {
-            let is_replaced = job.op().restarts() || !inputs.files.is_empty();
+            let is_replaced =
+                job.op().restarts() || !(inputs.files.is_empty() || inputs.keeps_process);
             let replaced_pid = if is_replaced { old_pid } else { None };
             self.verify_settings(job, replaced_pid).await?;
         }
@@ -272,4 +275,12 @@ impl SshDriver {
         let failure = verify_start::compare(job, facts).err();
         failure.filter(|why| why.severity > Severity::Warning).map_or(Ok(()), Err)
     }
+}
+
+/// Whether the running etcd needs no restart for these changes: with data, it ignores `initial-cluster-state`. A
+/// container or a pod is recreated anyway, and a newer configuration file would hide what the process runs with.
+fn ignores(facts: &HostFacts, changes: &[SettingChange]) -> bool {
+    facts.running().is_some_and(|running| !running.contains_key(&SettingName::CONFIG_FILE))
+        && facts.supervisor.plain_unit().is_some()
+        && changes.iter().all(|change| change.key == CLUSTER_STATE)
 }

@@ -20,6 +20,7 @@ mod file_owners;
 mod file_times;
 mod find_supervisor_and_data;
 mod first_pod;
+mod guesses;
 mod installation;
 mod inventory;
 mod key_pair;
@@ -52,7 +53,7 @@ use crate::cluster::observation::{LiveMember, Observation};
 use crate::drivers::ssh::script_runner::SshClient;
 use crate::etcd_config::SettingName;
 use crate::evidence::hosts::{
-    ApiServer, DataState, HostFacts, HostReport, MemberSites, Relocation,
+    ApiServer, DataState, HostFacts, HostReport, MemberSites, ProbeScope, Relocation,
 };
 use crate::plan::start_settings::{SettingsSource, StartSettings, data_dir, wal_dir};
 use crate::storage::add_histories;
@@ -63,7 +64,7 @@ use installation::Installation;
 use inventory::HostInventory;
 use last_start::LastStartRelevance;
 use parse::DataAndWalDirs;
-use readiness::ReadinessScope;
+use readiness::{HostTests, ReadinessScope};
 use relocation::DisplacedMember;
 use session::{ProbeSession, question};
 
@@ -80,6 +81,15 @@ pub(super) struct ProbeResults {
     pub hosts: MemberSites,
     /// The manifest or compose file that each entry gets if its host has none.
     pub templates: BTreeMap<Name, InstallationTemplate>,
+    /// The entries whose hosts were not tested for a start or a stop.
+    pub untested: BTreeSet<Name>,
+}
+
+/// What a probe has found besides the facts. See [`ProbeResults`].
+#[derive(Default)]
+struct ProbeNotes {
+    templates: BTreeMap<Name, InstallationTemplate>,
+    untested: BTreeSet<Name>,
 }
 
 /// How thorough a probe of all hosts is.
@@ -119,12 +129,11 @@ pub(super) async fn gather(
     topology: &Topology,
     live: &Observation,
     depth: ProbeDepth,
+    scope: &ProbeScope,
 ) -> ProbeResults {
-    let (reports, templates) = probe_all(ssh, topology, live, depth).await;
-    ProbeResults {
-        hosts: MemberSites(reports.into_iter().map(|report| report.site).collect()),
-        templates,
-    }
+    let (reports, notes) = probe_all(ssh, topology, live, depth, scope).await;
+    let hosts = MemberSites(reports.into_iter().map(|report| report.site).collect());
+    ProbeResults { hosts, templates: notes.templates, untested: notes.untested }
 }
 
 /// Probes all hosts like `gather`, and also reads how each member's last start went.
@@ -134,7 +143,7 @@ pub(super) async fn examine(
     live: &Observation,
     depth: ProbeDepth,
 ) -> Vec<HostReport> {
-    probe_all(ssh, topology, live, depth).await.0
+    probe_all(ssh, topology, live, depth, &ProbeScope::Whole).await.0
 }
 
 async fn probe_all(
@@ -142,21 +151,24 @@ async fn probe_all(
     topology: &Topology,
     live: &Observation,
     depth: ProbeDepth,
-) -> (Vec<HostReport>, BTreeMap<Name, InstallationTemplate>) {
+    scope: &ProbeScope,
+) -> (Vec<HostReport>, ProbeNotes) {
     let mut targets = BTreeMap::<String, Vec<ProbeTarget>>::new();
     for target in ProbeTarget::all(topology, live) {
         targets.entry(target.host.clone()).or_default().push(target);
     }
-    let inventories = read_all(ssh, &targets, |targets| {
-        depth == ProbeDepth::Plan && targets.iter().all(|target| target.only_leaves(topology, live))
-    })
-    .await;
+    let is_optional = |host: &str, targets: &[ProbeTarget]| {
+        targets.iter().all(|target| target.only_leaves(topology, live))
+            && (depth == ProbeDepth::Plan || ssh.is_given_up(host))
+    };
+    let inventories = read_all(ssh, &targets, is_optional).await;
 
     let reads_last_starts = matches!(depth, ProbeDepth::LastStarts | ProbeDepth::Diagnosis);
     let mut first_round = FirstProbeRound {
         topology,
         live,
-        tries_clients: reads_last_starts,
+        scope,
+        reads_last_starts,
         ignores_env: depth == ProbeDepth::Diagnosis,
         hosts: MemberSites::default(),
         inheritable: BTreeMap::new(),
@@ -170,18 +182,18 @@ async fn probe_all(
     let serves =
         |it: &LiveMember| it.health == Health::Healthy && !it.answers_as_copy(&live.members);
     let rounds = targets.values().zip(inventories).map(async |(targets, mut inventory)| {
-        let (mut reports, mut templates) = (Vec::new(), BTreeMap::new());
+        let (mut reports, mut notes) = (Vec::new(), ProbeNotes::default());
         for target in targets {
             let mut last_start = None;
             let facts = async {
                 let inventory = inventory.as_mut().map_err(|why| why.clone())?;
                 let displaced = inventory.displaced(target);
                 let target = displaced.as_ref().map_or(target, |displaced| &displaced.in_use);
-                let mut facts = first_round.complete(inventory, target, &mut templates).await?;
+                let mut facts = first_round.complete(inventory, target, &mut notes).await?;
                 if target.entry.is_some()
                     && let Some(displaced) = &displaced
                 {
-                    let relocation = first_round.relocation(inventory, displaced, &mut templates);
+                    let relocation = first_round.relocation(inventory, displaced, &mut notes);
                     facts.relocation = Some(Box::pin(relocation).await?.into());
                 }
 
@@ -193,25 +205,26 @@ async fn probe_all(
                         Some(_) => LastStartRelevance::Witness,
                         None => LastStartRelevance::Down,
                     };
-                    facts.crash_history = inventory.session.crash_history(&facts).await?;
                     last_start =
                         Some(inventory.session.last_start(&facts, own.as_ref(), concern).await?);
-                } else if target.member.iter().any(|it| crashes::may_have_crashed(it, live)) {
-                    facts.crash_history = inventory.session.crash_history(&facts).await?;
                 }
                 Ok(facts)
             };
             let site = target.site(facts.await);
             reports.push(HostReport { site, last_start });
         }
-        (reports, templates)
+        (reports, notes)
     });
 
-    let (reports, templates): (Vec<_>, Vec<_>) = join_all(rounds).await.into_iter().unzip();
-    let mut reports = reports.concat();
+    let (mut reports, mut notes) = (Vec::new(), ProbeNotes::default());
+    for (of_host, ProbeNotes { templates, untested }) in join_all(rounds).await {
+        reports.extend(of_host);
+        notes.templates.extend(templates);
+        notes.untested.extend(untested);
+    }
     let mut sites: Vec<_> = reports.iter_mut().map(|report| &mut report.site).collect();
     Box::pin(add_histories(&mut sites, live, ssh)).await;
-    (reports, templates.into_iter().flatten().collect())
+    (reports, notes)
 }
 
 impl<'a> ProbedHost<'a> {
@@ -253,9 +266,9 @@ impl<'a> ProbedHost<'a> {
     /// peers.
     pub(super) async fn add_readiness(&mut self, wanted: &StartSettings) -> Result<(), Finding> {
         let own = self.found.installation.as_ref();
-        self.inventory
-            .add_readiness(&self.target, &mut self.facts, own, wanted, ReadinessScope::Start)
-            .await
+        let scope =
+            ReadinessScope { tests: HostTests::Start, peers: &[].into(), reads_crashes: false };
+        self.inventory.add_readiness(&self.target, &mut self.facts, own, wanted, scope).await
     }
 
     /// Looks in the usual places for data whose unit was deleted or masked, so that nothing names its directory.
@@ -302,9 +315,8 @@ impl<'a> ProbedHost<'a> {
     /// Reports on the host with its current settings, on the member's last start, and on whether it can reach `peers`.
     pub(super) async fn report(mut self, peers: &BTreeSet<&str>) -> Result<HostReport, Finding> {
         let (own, as_it_is) = (self.found.installation.as_ref(), &StartSettings::planned(&[]));
-        let scope = ReadinessScope::Whole { peers };
+        let scope = ReadinessScope { tests: HostTests::All, peers, reads_crashes: true };
         self.inventory.add_readiness(&self.target, &mut self.facts, own, as_it_is, scope).await?;
-        self.facts.crash_history = self.inventory.session.crash_history(&self.facts).await?;
         let last_start =
             self.inventory.session.last_start(&self.facts, own, LastStartRelevance::Down).await?;
         let last_start = Some(last_start);
@@ -330,29 +342,49 @@ impl<'a> ProbedHost<'a> {
     }
 }
 
-/// Takes the inventory of all hosts in parallel. An optional host gets only `GRACE` longer than the others: if it is
-/// off, waiting for ssh's timeout would delay its own replacement.
+/// Takes the inventory of all hosts in parallel. An optional host gets only `GRACE` longer than the others, and only once:
+/// if it is off, waiting for ssh's timeout would delay its own replacement.
 async fn read_all<'a>(
     ssh: &'a SshClient,
     targets: &BTreeMap<String, Vec<ProbeTarget>>,
-    is_optional: impl Fn(&[ProbeTarget]) -> bool,
+    is_optional: impl Fn(&str, &[ProbeTarget]) -> bool,
 ) -> Vec<Result<HostInventory<'a>, Finding>> {
-    let needed = watch::Sender::new(targets.values().filter(|own| !is_optional(own)).count());
+    let optional: BTreeSet<_> =
+        targets.iter().filter(|(host, own)| is_optional(host, own)).map(|(host, _)| host).collect();
+    let needed = watch::Sender::new(targets.len() - optional.len());
     let reads = targets.iter().map(async |(host, targets)| {
-        if !is_optional(targets) {
-            let inventory = read(ssh, host, targets).await;
+        if !optional.contains(host) {
+            let inventory = async {
+                if targets.iter().all(ProbeTarget::may_be_off) {
+                    ssh.check_is_on(host).await?;
+                }
+                read(ssh, host, targets).await
+            };
+            let inventory = inventory.await;
             needed.send_modify(|left| *left -= 1);
             return inventory;
         }
 
         let patience = async {
-            drop(needed.subscribe().wait_for(|left| *left == 0).await);
-            sleep(GRACE).await;
+            if !ssh.is_given_up(host) {
+                drop(needed.subscribe().wait_for(|left| *left == 0).await);
+                sleep(GRACE).await;
+            }
+        };
+        let reading = async {
+            ssh.check_is_on(host).await.ok()?;
+            Some(read(ssh, host, targets).await)
         };
         tokio::select! {
-            inventory = Box::pin(read(ssh, host, targets)) => inventory,
-            () = patience => Err(Code::SshAccessFailed.error(format!("`{host}` was not read in time, and no step needs it"))),
+            biased;
+            () = patience => {}
+            read = Box::pin(reading) => if let Some(inventory) = read {
+                return inventory;
+            },
         }
+        ssh.give_up(host);
+        Err(Code::SshAccessFailed
+            .error(format!("`{host}` was not read in time, and no step needs it")))
     });
     join_all(reads).await
 }
@@ -373,13 +405,7 @@ async fn take_inventory<'a>(
     host: &str,
     targets: &[ProbeTarget],
 ) -> Result<HostInventory<'a>, Finding> {
-    // The names of manifests and containers have characters that no unit has.
-    let units = targets
-        .iter()
-        .filter_map(|target| target.supervisor.as_deref())
-        .filter(|name| !name.contains(['/', ' ']));
-    let session = ProbeSession { ssh, host: host.to_owned() };
-    HostInventory::take(session, units.collect()).await
+    HostInventory::take(ProbeSession { ssh, host: host.to_owned() }, targets).await
 }
 
 async fn read_data_directories(
@@ -398,8 +424,9 @@ async fn read_data_directories(
 struct FirstProbeRound<'a> {
     topology: &'a Topology,
     live: &'a Observation,
-    /// Whether each host also connects to the client ports of the others.
-    tries_clients: bool,
+    scope: &'a ProbeScope,
+    /// Whether each host also reports its crashes, and connects to the client ports of the others.
+    reads_last_starts: bool,
     /// Whether the hosts are checked without the settings in `host.env`. The facts still show how those differ.
     ignores_env: bool,
     hosts: MemberSites,
@@ -428,7 +455,7 @@ impl FirstProbeRound<'_> {
         &self,
         inventory: &mut HostInventory<'_>,
         target: &ProbeTarget,
-        templates: &mut BTreeMap<Name, InstallationTemplate>,
+        notes: &mut ProbeNotes,
     ) -> Result<HostFacts, Finding> {
         let model = target
             .entry
@@ -446,7 +473,7 @@ impl FirstProbeRound<'_> {
         };
         if let Some((entry, template)) = target.entry.as_ref().zip(template) {
             inventory.add_template(template.clone()).await?;
-            templates.insert(entry.name.clone(), template);
+            notes.templates.insert(entry.name.clone(), template);
         }
 
         let mut found = inventory
@@ -493,9 +520,34 @@ impl FirstProbeRound<'_> {
         }
 
         let own = found.installation.as_ref();
-        let scope = ReadinessScope::Whole { peers: &self.peers_of(target) };
+        let is_unchanged = own.is_some_and(|own| inventory.would_start_alike(&facts, own))
+            && (target.entry.is_none() || wanted.changes(&facts).is_empty());
+        let tests = self.tests_for(target, is_unchanged);
+        if let (HostTests::None(_), Some(entry)) = (tests, &target.entry) {
+            notes.untested.insert(entry.name.clone());
+        }
+
+        let reads_crashes = self.reads_last_starts
+            || target.member.iter().any(|member| crashes::may_have_crashed(member, self.live));
+        let scope = ReadinessScope { tests, peers: &self.peers_of(target), reads_crashes };
         inventory.add_readiness(target, &mut facts, own, &wanted, scope).await?;
         Ok(facts)
+    }
+
+    /// Decides what to test a target's host for. It `is_unchanged` if the next start there would equal the last.
+    fn tests_for(&self, target: &ProbeTarget, is_unchanged: bool) -> HostTests {
+        let ProbeScope::Changes(named) = self.scope else { return HostTests::All };
+        let healthy = target.member.as_ref().filter(|member| member.health == Health::Healthy);
+        let Some(runs) = healthy.and_then(|member| member.version).filter(|_| is_unchanged) else {
+            return HostTests::Change;
+        };
+
+        let is_upgraded = self.topology.cluster.version.is_some_and(|wanted| wanted != runs);
+        match &target.entry {
+            None => HostTests::Stop(runs),
+            Some(entry) if is_upgraded || named.contains(&entry.name) => HostTests::Change,
+            Some(_) => HostTests::None(runs),
+        }
     }
 
     /// Looks for a member's data at the paths that its peers use. The data outlives the unit or package that named it.
@@ -525,9 +577,9 @@ impl FirstProbeRound<'_> {
         &self,
         inventory: &mut HostInventory<'_>,
         DisplacedMember { successor, differences, obstacle, .. }: &DisplacedMember,
-        templates: &mut BTreeMap<Name, InstallationTemplate>,
+        notes: &mut ProbeNotes,
     ) -> Result<Relocation, Finding> {
-        let mut destination = self.complete(inventory, successor, templates).await?;
+        let mut destination = self.complete(inventory, successor, notes).await?;
         (destination.data.state, destination.data.owner) =
             obstacle.as_ref().map_or((DataState::Empty, None), |found| (found.state, found.owner));
         Ok(Relocation { differences: differences.clone(), destination })
@@ -575,7 +627,7 @@ impl FirstProbeRound<'_> {
             running.map(|member| &member.peer_urls).chain(entries.map(|entry| &entry.peer_urls));
 
         let serving = self.live.members.iter().filter(|member| {
-            self.tries_clients
+            self.reads_last_starts
                 && member.health == Health::Healthy
                 && target.member.as_ref() != Some(member)
         });

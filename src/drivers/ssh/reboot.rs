@@ -5,6 +5,7 @@ use crate::cluster::observation::Observation;
 use crate::drivers::script::{Script, ScriptInputs};
 use crate::drivers::ssh::{SshDriver, probe};
 use crate::evidence::hosts::MemberSites;
+use crate::evidence::hosts::ProbeScope;
 use crate::evidence::reboots::BootId;
 use crate::plan::job::Job;
 
@@ -12,7 +13,15 @@ impl SshDriver {
     /// Probes all hosts again, without cached answers, because a hook may have changed any of them.
     pub(in crate::drivers) async fn fresh_facts(&self, live: &Observation) -> MemberSites {
         self.client.recent.forget();
-        probe::gather(&self.client, &self.topology, live, probe::ProbeDepth::Run).await.hosts
+        probe::gather(
+            &self.client,
+            &self.topology,
+            live,
+            probe::ProbeDepth::Run,
+            &ProbeScope::Whole,
+        )
+        .await
+        .hosts
     }
 
     pub(in crate::drivers) async fn boot_id(&self, host: &str) -> Result<BootId, Finding> {

@@ -6,22 +6,19 @@ use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use tokio::sync::{Mutex, OwnedMutexGuard};
-use tokio::time::Instant;
 
 use crate::base::amount::TimeSpan;
 use crate::base::awaited::AwaitedGuard;
 use crate::base::finding::{Code, Finding};
 use crate::drivers::script::{Script, UNLIMITED, probe_functions, quote, with_stderr};
-use crate::drivers::ssh::login::{NoRootShell, PendingLogin, SshLogin, lost_connection};
+use crate::drivers::ssh::dialer::Dialer;
+use crate::drivers::ssh::login::{NoRootShell, SshLogin, lost_connection};
 use crate::drivers::ssh::recent_answers::RecentAnswers;
 use crate::drivers::ssh::shell::{RootShell, SSH_FAILED, ShellFailure};
 use crate::evidence::debug_log::{self, LoggedOperation};
 
 /// How long a shell may take to begin a script.
 const BEGIN_TIMEOUT: Duration = Duration::from_secs(60);
-
-/// How long a host that may be off gets for its login, on top of twice the slowest login to another host.
-const LOGIN_MARGIN: Duration = Duration::from_secs(1);
 
 /// The variable in which each shell keeps the probe's functions, so that their 50 kB travel only once.
 pub(super) const PROBE_FUNCTIONS: &str = "probe_functions";
@@ -30,14 +27,13 @@ pub(super) const PROBE_FUNCTIONS: &str = "probe_functions";
 pub(super) struct SshClient {
     pub login: SshLogin,
     pub recent: RecentAnswers,
+    pub dialer: Arc<Dialer>,
     /// The shell of each host. It is locked, and taken out, while it runs a script.
     shells: std::sync::Mutex<BTreeMap<String, Arc<Mutex<Option<RootShell>>>>>,
-    /// The logins that were begun before a script needed them.
-    begun: Mutex<BTreeMap<String, PendingLogin>>,
     /// The hosts that answered their last login, but gave no root shell.
     refusing: std::sync::Mutex<BTreeSet<String>>,
-    /// The longest time that a successful login has taken.
-    slowest_login: std::sync::Mutex<Duration>,
+    /// The hosts that no step needs, and that were not read in time.
+    given_up: std::sync::Mutex<BTreeSet<String>>,
 }
 
 /// A script that runs on a host. If it is dropped before its end, the connection is closed.
@@ -60,30 +56,53 @@ impl SshClient {
             login,
             recent: RecentAnswers::default(),
             shells: std::sync::Mutex::default(),
-            begun: Mutex::default(),
+            dialer: Arc::default(),
             refusing: std::sync::Mutex::default(),
-            slowest_login: std::sync::Mutex::default(),
+            given_up: std::sync::Mutex::default(),
         }
     }
 
     /// Starts a login in the background. The first script on that host reports any failure.
-    pub(super) async fn log_in_ahead(&self, host: &str) {
-        if self.slot(host).lock().await.is_none()
-            && let Some(begun) = self.login.begin(host).await
-        {
-            self.begun.lock().await.insert(host.to_owned(), begun);
+    pub(super) fn log_in_ahead(&self, host: &str) {
+        if !self.is_connected(host) {
+            self.dialer.begin(&self.login, host);
         }
     }
 
-    /// Starts a login that is given up early, because the host may be off. The other hosts show how long a login takes
-    /// from here, as through a jump host.
-    pub(super) async fn limit_next_login(&self, host: &str) {
-        let limit = LOGIN_MARGIN + 2 * *self.slowest_login();
-        if self.slot(host).lock().await.is_none()
-            && let Some(begun) = self.login.begin_within(host, limit).await
-        {
-            self.begun.lock().await.insert(host.to_owned(), begun);
+    /// Fails as soon as a host is seen to be off, without waiting for ssh's timeout.
+    pub(super) async fn check_is_on(&self, host: &str) -> Result<(), Finding> {
+        if self.is_connected(host) {
+            return Ok(());
         }
+        let _awaited = AwaitedGuard::new(host);
+        self.dialer.check_is_on(&self.login, host).await
+    }
+
+    /// Like [`check_is_on`](Self::check_is_on), but also fails if the login is much slower than the others.
+    pub(super) async fn check_answers_soon(&self, host: &str) -> Result<(), Finding> {
+        if self.is_connected(host) {
+            return Ok(());
+        }
+        let _awaited = AwaitedGuard::new(host);
+        self.dialer.check_answers_soon(&self.login, host).await
+    }
+
+    /// Notes that a host is not worth another wait until it has answered a login.
+    pub(super) fn give_up(&self, host: &str) {
+        self.given_up().insert(host.to_owned());
+    }
+
+    /// Whether a host was given up, and has not answered since. The attempts to log in go on.
+    pub(super) fn is_given_up(&self, host: &str) -> bool {
+        self.log_in_ahead(host);
+        self.given_up().contains(host)
+            && !self.is_connected(host)
+            && !self.dialer.has_answered(host)
+    }
+
+    /// Whether a host has a shell, or a script is busy with it.
+    fn is_connected(&self, host: &str) -> bool {
+        self.slot(host).try_lock().map_or(true, |shell| shell.is_some())
     }
 
     /// Runs a script on its host, and passes each line of its stdout to `on_line`.
@@ -153,10 +172,8 @@ impl SshClient {
         }
 
         let mut login = LoggedOperation::begin(format!("ssh: log in to `{host}`"));
-        let begun = self.begun.lock().await.remove(&host);
         self.refusing().remove(&host);
-        let start = Instant::now();
-        let shell = Box::pin(self.login.open(&host, begun)).await.map_err(
+        let shell = Box::pin(self.dialer.open(&self.login, &host)).await.map_err(
             |NoRootShell { why, has_answered }| {
                 self.refusing().extend(has_answered.then(|| host.clone()));
                 why
@@ -164,8 +181,6 @@ impl SshClient {
         );
         let shell = shell.inspect_err(|why| login.end(debug_log::reason(why)))?;
         login.end_with(&shell.stderr, "ok");
-        let slowest = start.elapsed().max(*self.slowest_login());
-        *self.slowest_login() = slowest;
 
         let mut call =
             RunningScript { host, shell, slot, limit, failed, logged, _awaited: awaited };
@@ -187,8 +202,8 @@ impl SshClient {
         self.refusing.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn slowest_login(&self) -> std::sync::MutexGuard<'_, Duration> {
-        self.slowest_login.lock().unwrap_or_else(PoisonError::into_inner)
+    fn given_up(&self) -> std::sync::MutexGuard<'_, BTreeSet<String>> {
+        self.given_up.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn slot(&self, host: &str) -> Arc<Mutex<Option<RootShell>>> {

@@ -6,11 +6,14 @@
 mod logins;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::future::pending;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use futures_util::StreamExt as _;
 use futures_util::future::BoxFuture;
+use futures_util::stream::FuturesOrdered;
 use tokio::sync::OnceCell;
 use tokio::time::Instant;
 
@@ -18,7 +21,7 @@ use crate::base::finding::{Code, Finding};
 use crate::base::url::Url;
 use crate::drivers::script::quote;
 use crate::drivers::ssh::login::{ForwardingError, SshLogin, SshMaster, lost_connection};
-use crate::etcd::{ByteStream, TunnelError, Tunnels};
+use crate::etcd::{ByteStream, CONNECT, TunnelError, Tunnels};
 
 use logins::MasterPool;
 
@@ -78,8 +81,29 @@ impl SshTunnels {
         // The member list may hold any text, and ssh passes a host's name to the shell of a `ProxyCommand`.
         Url::parse(url.as_str()).map_err(|problem| Code::SshAccessFailed.error(problem))?;
         let host = self.host_of(url);
-        self.logins.log_in(&host, url).await;
+        tokio::select! {
+            biased;
+            () = self.logins.log_in(&host, url) => {}
+            () = Box::pin(self.is_off(&host, url)) => {}
+        }
         self.logins.master(&host)
+    }
+
+    /// Returns if the login to a host is late, and the other hosts get no answer from it either. Never returns
+    /// otherwise.
+    async fn is_off(&self, host: &str, url: &Url) {
+        self.logins.is_late(host).await;
+        drop(self.detour(host, url, CONNECT).await);
+        let others = self.logins.all();
+        if !others.iter().all(|(other, _)| self.is_unanswered(other, url)) {
+            pending::<()>().await;
+        }
+    }
+
+    /// Whether a detour through `host` to a URL has recently got no answer.
+    fn is_unanswered(&self, host: &str, url: &Url) -> bool {
+        let way = (host.to_owned(), url.clone());
+        self.known().unanswered.get(&way).is_some_and(|at| at.elapsed() < DETOUR_PAUSE)
     }
 
     pub(super) fn reaches_any_host(&self) -> bool {
@@ -173,22 +197,21 @@ impl SshTunnels {
         }
 
         self.logins.any().await;
-        for (host, master) in self.logins.all() {
-            let way = (host.clone(), url.clone());
-            if host == own
-                || self.known().unanswered.get(&way).is_some_and(|at| at.elapsed() < DETOUR_PAUSE)
-            {
-                continue;
+        let mut others = self.logins.all();
+        others.retain(|(host, _)| host != own && !self.is_unanswered(host, url));
+        // All are tried at once, because each would wait for a host that is off.
+        let attempts = others.into_iter().map(async |(host, master)| {
+            let stream = forward(&master, url.host(), url, limit).await;
+            if stream.as_ref().err() == Some(&ForwardingError::Unanswered) {
+                self.known().unanswered.insert((host.clone(), url.clone()), Instant::now());
             }
+            Some((host, stream.ok()?))
+        });
 
-            match forward(&master, url.host(), url, limit).await {
-                Ok(stream) => return Some((host, stream)),
-                Err(ForwardingError::Forbidden | ForwardingError::Lost) => {}
-                Err(ForwardingError::Refused | ForwardingError::Failed(_)) => break,
-                Err(ForwardingError::Unanswered) => {
-                    self.known().unanswered.insert(way, Instant::now());
-                    break;
-                }
+        let mut attempts = FuturesOrdered::from_iter(attempts);
+        while let Some(attempt) = attempts.next().await {
+            if attempt.is_some() {
+                return attempt;
             }
         }
         None

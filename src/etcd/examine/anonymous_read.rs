@@ -31,7 +31,7 @@ impl Cluster {
         let connector =
             Connector::new(self.connector().network.clone(), &anonymous, &self.files).ok()?;
         connector.network.prepare(url).await;
-        let mut client = connector.client(url, None).await.ok()?;
+        let mut client = connector.connection(url, None).await.map(|it| it.client).ok()?;
 
         let options = GetOptions::new().with_serializable().with_count_only();
         let read =

@@ -1,6 +1,7 @@
 //! What etcd needs from its host in order to start: a binary, disk space, files, ports and a network.
 
-use std::collections::BTreeMap;
+use crate::cluster::member::Name;
+use std::collections::{BTreeMap, BTreeSet};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -40,7 +41,8 @@ pub(crate) struct HostReadiness {
     /// Whether no etcdutl was found for the etcd that runs.
     #[serde(skip_serializing_if = "is_default")]
     pub lacks_etcdutl: bool,
-    /// The programs that a restore can choose from. Absent unless a unit runs etcd without a container.
+    /// The programs that a restore can choose from. Absent unless a unit runs etcd without a container, and the
+    /// programs were tried.
     #[serde(skip_serializing_if = "is_default")]
     pub tools: Option<EtcdTools>,
     /// The CPU that an uploaded etcdplan must be built for, as `uname -m` names it. Absent if the host has its own
@@ -101,6 +103,16 @@ pub(crate) struct HostReadiness {
     pub listeners: Vec<ListeningSocket>,
     /// The result of connecting to the `host:port` of each other member.
     pub reach: BTreeMap<String, PeerReachability>,
+}
+
+/// Which hosts a probe tests for a start and a stop. Those tests start etcd's programs, and cost more than all else.
+#[derive(Clone, Debug)]
+pub enum ProbeScope {
+    /// Every host, also for a restore and a reboot.
+    Whole,
+    /// The hosts of these members, and those on which the next start would differ from the running process. On any other
+    /// host, that process shows that the program and its settings work.
+    Changes(BTreeSet<Name>),
 }
 
 /// Settings with which etcd's own validation has failed.

@@ -8,10 +8,10 @@ use etcdplan::internal::{
     Finding, Flaw, Health, Hint, HintFlag, HintMembers, HintPremise, HintTask, Hook, HookCall,
     HostOperations, HostReport, HostSettings, HostWait, InspectedData, Inspection,
     InstallationAnswer, InstallationQuery, Job, JobKind, ListedMember, Log, MemberSites, Name,
-    Observation, OldData, OldHost, OnCopy, Op, Origin, Plan, PlanFacts, PlanPurpose, ProcessIds,
-    Provided, Provision, Recording, RemainingEtcd, Say, Script, SettingsBase, Size, StartOriginals,
-    StoredState, Text, Topology, UnstartedRestore, Urls, V2Keys, check_before_start, check_owner,
-    needs_own_data, old_host,
+    Observation, OldData, OldHost, OnCopy, Op, Origin, Plan, PlanFacts, PlanPurpose, ProbeScope,
+    ProcessIds, Provided, Provision, Recording, RemainingEtcd, Say, Script, SettingsBase, Size,
+    StartOriginals, StoredState, Text, Topology, UnstartedRestore, Urls, V2Keys,
+    check_before_start, check_owner, needs_own_data, old_host,
 };
 
 use crate::laws::{Effect, warns_of_lost_writes};
@@ -447,8 +447,6 @@ impl Machines {
 }
 
 impl HostOperations for Machines {
-    async fn log_in_ahead(&self) {}
-
     fn local_settings(&self, job: &Job) -> Option<HostSettings> {
         if self.0.with(|state| state.site.refreshes()) {
             return None;
@@ -530,7 +528,12 @@ impl HostOperations for Machines {
         })
     }
 
-    async fn facts(&self, live: &Observation, _: &SettingsBase) -> Option<MemberSites> {
+    async fn facts(
+        &self,
+        live: &Observation,
+        _: &SettingsBase,
+        _: &ProbeScope,
+    ) -> Option<MemberSites> {
         self.0.with(|state| Some(state.world.facts_of_all(state.probed_file.as_ref()?, Some(live))))
     }
 

@@ -82,7 +82,7 @@ fn scripts_over_ssh_pass_shellcheck() {
     let scripts =
         over_ssh().into_iter().map(|(job, host)| Script::over_ssh(&job, &host).to_string());
     // The probe has the guards' functions without their variables, and calls none that needs one.
-    let probe = format!("# shellcheck disable=SC2153\n{}", probe_functions());
+    let probe = format!("# shellcheck disable=SC2153\n{}", ShellFile::joined(&PROBE));
     let api_server = for_api_server("stop", &server_with("/pods/api.yaml"));
     let api_server = format!("# shellcheck disable=SC2153\n{api_server}");
     let transfers = over_ssh().into_iter().take(3).map(|(job, host)| {

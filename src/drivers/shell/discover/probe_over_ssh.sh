@@ -97,8 +97,26 @@ originals() {
 }
 
 units() {
-  systemctl show --property Id,Names,LoadState,ActiveState,UnitFileState,MainPID,WantedBy,RequiredBy,NeedDaemonReload -- "$@"
+  systemctl show --property Id,Names,LoadState,ActiveState,UnitFileState,MainPID,WantedBy,RequiredBy \
+    --property NeedDaemonReload,EnvironmentFiles -- "$@"
 }
+
+# `units` for those of `unit_files`, without templates and unmatched patterns.
+found_units() (
+  paths=$(unit_files) seen=/
+  set -f
+  IFS='
+'
+  for path in $paths; do
+    case $path in *.service.d/*.conf) path=${path%.d/*} ;; esac
+    name=${path##*/}
+    case $name in *'*'* | *@.service) continue ;; esac
+    case $seen in *"/$name/"*) continue ;; esac
+    seen=$seen$name/
+    set -- "$@" "$name"
+  done
+  [ $# = 0 ] || units "$@"
+)
 
 # A file that holds a private key is not sent. A unit's file comes up under several names, and is read once.
 # shellcheck disable=SC3013 # as above
@@ -303,6 +321,14 @@ version() {
   shift
   as_etcd timeout 5 "$program" --version "$@" 2>&1 && return
   as_etcd timeout 5 "$program" --version
+}
+
+# version_unless_running PID PROGRAM [FLAG...]: nobody can write to a program while it runs.
+version_unless_running() {
+  running=/proc/$1/exe
+  shift
+  # shellcheck disable=SC3013 # as above
+  if [ "$1" -ef "$running" ]; then echo running; else version "$@"; fi
 }
 
 # images [IMAGE]: CRI-O lists only one of the digests of an image, so it is asked for this one by name.

@@ -7,6 +7,6 @@ before=$(processes)
 write_files
 # A running etcd lacks the settings that were just written. If nothing was written, a start leaves it running: the run
 # may have seen it healthy, and gone on to the next member.
-[ -z "$last_written" ] || HOW=restart
+[ -z "$last_written" ] || [ "$KEEPS_PROCESS" = yes ] || HOW=restart
 # Calls start_unit, start_pod or start_container.
 start_with "start_$SUPERVISOR"

@@ -52,8 +52,11 @@ request_start() {
 
 enable_and_reload_unit() {
   # A new member is ready only when it has caught up, and systemd would kill it after 90 seconds.
-  labelled mkdir -p "/run/systemd/system/$UNIT.d"
-  printf '[Service]\nTimeoutStartSec=0\n' >"/run/systemd/system/$UNIT.d/zz-long-start.conf"
+  long_start=/run/systemd/system/$UNIT.d/zz-long-start.conf
+  if [ ! -s "$long_start" ]; then
+    labelled mkdir -p "${long_start%/*}"
+    printf '[Service]\nTimeoutStartSec=0\n' >"$long_start"
+  fi
   case $(systemctl is-enabled "$UNIT" 2>&1 || true) in
   enabled | static | generated | transient) ;;
   *) systemctl enable --quiet --no-reload "$(property Id)" ;;

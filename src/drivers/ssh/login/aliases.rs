@@ -11,7 +11,10 @@ use crate::drivers::ssh::login::{SshDestination, SshHostConfig, SshLogin};
 impl SshLogin {
     /// Decides how ssh reaches a host. If it has no jump host or `HostName` of its own, it borrows the jump host of
     /// `sibling`, a known host of the cluster, where possible.
-    pub(super) async fn destination(&self, host: &str) -> Result<SshDestination, Finding> {
+    pub(in crate::drivers::ssh) async fn destination(
+        &self,
+        host: &str,
+    ) -> Result<SshDestination, Finding> {
         let own = self.configured(host, host, &[]).await?;
         let Some(sibling) = &self.sibling else { return Ok(own) };
         let is_configured = own.config.jump_host().is_some() || !own.config.is_at(host);

@@ -102,6 +102,11 @@ pub(super) fn cannot_work(host: &str, problem: &str) -> Finding {
     Code::SshAccessFailed.error(format!("cannot work on `{host}`: {problem}"))
 }
 
+/// The error for a host that is not waited for any longer.
+pub(in crate::drivers::ssh) fn does_not_answer(host: &str) -> Finding {
+    cannot_work(host, "it does not answer").help(StockHint::CheckHostIsUp)
+}
+
 pub(in crate::drivers::ssh) fn lost_connection(host: &str) -> Finding {
     Code::SshAccessFailed.not_yet(format!("lost the connection to `{host}`"))
 }

@@ -102,7 +102,11 @@ impl SshHostConfig {
 
     /// Whether ssh connects to this name or address.
     pub(super) fn is_at(&self, host: &str) -> bool {
-        self.get("hostname").is_some_and(|name| name.eq_ignore_ascii_case(host))
+        self.host_name().is_some_and(|name| name.eq_ignore_ascii_case(host))
+    }
+
+    pub(super) fn host_name(&self) -> Option<&str> {
+        self.get("hostname")
     }
 
     pub(super) fn port(&self) -> u16 {

@@ -27,8 +27,9 @@ pub(in crate::drivers::ssh) async fn boot_id(
     id.ok_or_else(|| session.cannot_look().detail("it shows no boot id"))
 }
 
-/// Builds the probe command that checks whether etcd would start, and its disks be mounted, after a reboot.
-pub(super) fn next_boot(facts: &HostFacts) -> String {
+/// Builds the probe command that checks whether etcd would start, and its disks be mounted, after a reboot. If
+/// this command `may_reboot` the host, it also asks where the login comes from.
+pub(super) fn next_boot(facts: &HostFacts, may_reboot: bool) -> String {
     let units = match &facts.supervisor {
         Supervisor::Unit(unit) => question("disabled_units", [&unit.name]),
         Supervisor::Kubelet(_) => "disabled_units $(units_for_pods)".to_owned(),
@@ -38,7 +39,7 @@ pub(super) fn next_boot(facts: &HostFacts) -> String {
         },
         Supervisor::Unknown => ":".to_owned(),
     };
-    format!("{units}; {}; login", mounts(facts))
+    format!("{units}; {}{}", mounts(facts), if may_reboot { "; login" } else { "" })
 }
 
 pub(super) fn mounts(facts: &HostFacts) -> String {

@@ -8,7 +8,9 @@ use crate::drivers::ssh::probe::inventory::HostInventory;
 use crate::drivers::ssh::probe::parse::RawProcess;
 use crate::drivers::ssh::probe::session::{ProbeAnswer, question};
 use crate::etcd_config::FileTimes;
-use crate::evidence::hosts::{ChangedFile, FileChange, HostFacts, read_only_at_start};
+use crate::evidence::hosts::{
+    ChangedFile, FileChange, HostDifference, HostFacts, read_only_at_start,
+};
 use crate::plan::start_settings::names_a_file;
 
 /// Builds the probe command for the files of a running member. Returns `None` if there is nothing to ask.
@@ -45,6 +47,28 @@ impl HostInventory<'_> {
             .and_then(|it| it.began)
             .map(|began| changed_since(began, answer))
             .unwrap_or_default()
+    }
+
+    /// Whether the member's next start would be that of its running process again: the same program, with the same
+    /// settings, under the same supervisor.
+    pub(super) fn would_start_alike(&self, facts: &HostFacts, own: &Installation) -> bool {
+        let pid = facts.process.as_ref().filter(|it| it.is_supervised).map(|it| it.pid);
+        let process = self.processes.iter().find(|process| Some(process.pid) == pid);
+        let Some(began) = process.and_then(|process| process.began) else { return false };
+
+        let (mut paths, program) = match own {
+            Installation::Unit { service: Some(service), .. } => {
+                (service.files.clone(), service.etcd.as_ref().ok().map(|it| it.program.clone()))
+            }
+            _ => (Vec::new(), None),
+        };
+        paths.extend(program);
+        let mut files = paths.iter().filter_map(|path| self.files.fetched(path));
+        let is_pending = |it: &HostDifference<'_>| matches!(it, HostDifference::Pending(_));
+        facts.running().is_some()
+            && facts.stored.is_some()
+            && !files.any(|file| file.times.may_be_newer_than(began))
+            && !facts.differences(None, &<_>::default()).iter().any(is_pending)
     }
 
     /// Whether a unit was edited under its process, and systemd has not read it since.

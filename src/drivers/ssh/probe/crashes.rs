@@ -15,7 +15,7 @@ use crate::evidence::hosts::{
 const PROBE_SECONDS: u64 = 10;
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-enum EventSource {
+pub(super) enum EventSource {
     Unit,
     Container,
     Pod,
@@ -32,33 +32,35 @@ enum UnitEvent {
 }
 
 impl ProbeSession<'_> {
-    /// Returns the recent crashes since the last requested start. Returns `None` if they cannot be read, or if the
-    /// supervisor shows none and has not given up.
+    /// Reads the [`history`] of a member in a round trip of its own.
     pub(super) async fn crash_history(
         &self,
         facts: &HostFacts,
     ) -> Result<Option<Box<CrashHistory>>, Finding> {
-        if !facts.supervisor.owns_data() {
-            return Ok(None);
-        }
-
         let answers = self.ask_named(questions(&facts.supervisor)).await?;
-        let Some(now) = number(answers.to(&EventSource::Clock), "now") else { return Ok(None) };
-
-        // A container in a unit may be restarted by either systemd or its engine.
-        let histories = [
-            of_unit(answers.to(&EventSource::Unit), now),
-            of_container(answers.to(&EventSource::Container), now),
-            of_pod(answers.to(&EventSource::Pod), now, facts.process.is_some()),
-        ];
-        let with_crashes = histories
-            .into_iter()
-            .filter(|history| history.has_given_up || !history.crashes.is_empty());
-        Ok(with_crashes.max_by_key(|history| history.crashes.len()).map(Box::new))
+        Ok(history(facts, |source| answers.to(&source)))
     }
 }
 
-/// Whether a member may have crashed recently, so that its history is worth a round trip. False for a healthy member
+/// Returns the recent crashes since the last requested start, from the answers to [`questions`]. Returns `None` if they
+/// cannot be read, or if the supervisor shows none and has not given up.
+pub(super) fn history<'a>(
+    facts: &HostFacts,
+    answer: impl Fn(EventSource) -> &'a ProbeAnswer,
+) -> Option<Box<CrashHistory>> {
+    let now = number(answer(EventSource::Clock), "now")?;
+    // A container in a unit may be restarted by either systemd or its engine.
+    let histories = [
+        of_unit(answer(EventSource::Unit), now),
+        of_container(answer(EventSource::Container), now),
+        of_pod(answer(EventSource::Pod), now, facts.process.is_some()),
+    ];
+    let with_crashes =
+        histories.into_iter().filter(|history| history.has_given_up || !history.crashes.is_empty());
+    with_crashes.max_by_key(|history| history.crashes.len()).map(Box::new)
+}
+
+/// Whether a member may have crashed recently, so that its history is worth reading. False for a healthy member
 /// that has been up for longer than `CRASH_WINDOW`.
 pub(super) fn may_have_crashed(member: &LiveMember, live: &Observation) -> bool {
     let now = seconds(&live.observed_at).and_then(|now| u64::try_from(now).ok());
@@ -66,8 +68,12 @@ pub(super) fn may_have_crashed(member: &LiveMember, live: &Observation) -> bool 
     member.health != Health::Healthy || now.saturating_sub(started_at / 1000) <= CRASH_WINDOW
 }
 
-fn questions(supervisor: &Supervisor) -> Vec<(EventSource, String)> {
+pub(super) fn questions(supervisor: &Supervisor) -> Vec<(EventSource, String)> {
     let mut questions = Vec::new();
+    if !supervisor.owns_data() {
+        return questions;
+    }
+
     match supervisor {
         Supervisor::Unit(unit) => {
             questions.push((EventSource::Unit, question("unit_events", [&unit.name])));

@@ -1,8 +1,6 @@
 //! Finds the members on a host, and the certificates that a client could use. This is the only code that fetches a
 //! private key.
 
-use std::collections::BTreeSet;
-
 use crate::base::finding::{Code, Finding};
 use crate::base::url::Urls;
 use crate::drivers::ssh::probe::find_supervisor_and_data::USUAL_DATA_DIR;
@@ -53,7 +51,7 @@ impl<'a> CredentialProbe<'a> {
         &self,
         only_in_use: bool,
     ) -> Result<Vec<EtcdOnHost>, Finding> {
-        let inventory = Box::pin(HostInventory::take(self.0.clone(), BTreeSet::new())).await?;
+        let inventory = Box::pin(HostInventory::take(self.0.clone(), &[])).await?;
         let all = inventory.installations.iter().filter(|own| own.is_in_use() || !only_in_use);
         let all = all.filter_map(|own| {
             let paths = PathResolution::OfSupervisor(own.supervisor().into());

@@ -22,7 +22,7 @@ pub(in crate::drivers::ssh) async fn read_installation(
     let session = ProbeSession { ssh, host: query.host.clone() };
     let mut used = BTreeMap::new();
     if !query.files.is_empty() {
-        used = HostInventory::take(session.clone(), [].into()).await?.files_of_others(query);
+        used = HostInventory::take(session.clone(), &[]).await?.files_of_others(query);
     }
 
     let unit = query.supervisor.as_deref().filter(|name| name.ends_with(".service"));

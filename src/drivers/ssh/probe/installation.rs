@@ -95,9 +95,7 @@ impl Installation {
     /// Whether the installation has this name. A unit also matches by an alias, or without `.service`.
     pub(super) fn is_called(&self, name: &str) -> bool {
         match self {
-            Self::Unit { state, .. } => {
-                state.names.iter().any(|own| own == name || *own == format!("{name}.service"))
-            }
+            Self::Unit { state, .. } => state.is_called(name),
             Self::Pod { .. } | Self::Container(_) => self.name() == name,
         }
     }

@@ -11,7 +11,7 @@ use crate::drivers::ssh::probe::containers::{ContainerEngines, volume_folder};
 use crate::drivers::ssh::probe::installation::{Installation, InstallationTemplate};
 use crate::drivers::ssh::probe::parse::{DataAndWalDirs, RawDirectory, RawProcess, UnitState};
 use crate::drivers::ssh::probe::session::{ProbeAnswer, ProbeSession, question};
-use crate::drivers::ssh::probe::{kubelet, parse};
+use crate::drivers::ssh::probe::{ProbeTarget, kubelet, parse};
 use crate::etcd_config::{FetchedFiles, SystemdManager};
 use crate::evidence::hosts::{HostIdentity, LackingTools, ListeningSocket};
 use crate::topology::MemberSpec;
@@ -29,7 +29,7 @@ enum InventoryQuestion {
     Environment,
     Databases,
     Kubelets,
-    UnitFiles,
+    Units,
     Engines,
     Originals,
 }
@@ -61,10 +61,11 @@ pub(super) struct HostInventory<'a> {
 }
 
 impl<'a> HostInventory<'a> {
-    /// Takes the inventory. `given` names units to include even if they do not appear to run etcd.
+    /// Takes the inventory, usually in two round trips. It includes the units that the `targets` name, even if those do
+    /// not appear to run etcd.
     pub(super) async fn take(
         session: ProbeSession<'a>,
-        given: BTreeSet<&str>,
+        targets: &[ProbeTarget],
     ) -> Result<Self, Finding> {
         let questions = [
             (InventoryQuestion::Lacking, "lacking"),
@@ -74,7 +75,7 @@ impl<'a> HostInventory<'a> {
             (InventoryQuestion::Environment, "systemctl show-environment"),
             (InventoryQuestion::Databases, "databases"),
             (InventoryQuestion::Kubelets, "kubelets"),
-            (InventoryQuestion::UnitFiles, "unit_files"),
+            (InventoryQuestion::Units, "found_units"),
             (InventoryQuestion::Engines, "engines"),
             (InventoryQuestion::Originals, "originals"),
         ];
@@ -94,13 +95,17 @@ impl<'a> HostInventory<'a> {
         let booted = now.zip(parse::milliseconds(get("uptime"))).map(|(now, uptime)| now - uptime);
         let processes = parse::processes(answers.to(&InventoryQuestion::Databases), booted);
 
-        let mut names: BTreeSet<&str> =
-            parse::unit_names(answers.to(&InventoryQuestion::UnitFiles)).collect();
-        names.extend(processes.iter().filter_map(|process| process.unit.as_deref()));
-        names.extend(given);
-        let units = session
-            .recall(&Vec::from_iter((!names.is_empty()).then(|| question("units", names))))
-            .await?;
+        let found_units = answers.to(&InventoryQuestion::Units);
+        let mut units = parse::units(found_units);
+        let given = targets.iter().filter_map(ProbeTarget::unit);
+        let named = processes.iter().filter_map(|process| process.unit.as_deref()).chain(given);
+        let others: BTreeSet<_> =
+            named.filter(|name| !units.iter().any(|unit| unit.is_called(name))).collect();
+        if !others.is_empty() {
+            units.extend(parse::units(&session.recall_one(&question("units", others)).await?));
+            units.sort_by(|one, other| one.names.cmp(&other.names));
+            units.dedup_by(|one, other| one.names == other.names);
+        }
 
         let mut inventory = Self {
             session,
@@ -124,7 +129,7 @@ impl<'a> HostInventory<'a> {
                 .map(|kubelet| kubelet.words("arguments"))
                 .collect(),
             awaits_kubeadm: answers.to(&InventoryQuestion::Kubelets).get("unjoined").is_some(),
-            units: units.iter().flat_map(parse::units).collect(),
+            units,
             engines: ContainerEngines::parse(answers.to(&InventoryQuestion::Engines), &processes),
             processes,
             files: FetchedFiles::default(),
@@ -135,7 +140,8 @@ impl<'a> HostInventory<'a> {
             templates: Vec::new(),
         };
 
-        inventory.read_installations().await?;
+        let guesses = inventory.guesses(found_units, targets);
+        inventory.read_installations(&guesses).await?;
         Ok(inventory)
     }
 
@@ -147,10 +153,10 @@ impl<'a> HostInventory<'a> {
         self.templates.push(template.clone());
         if let InstallationTemplate::Compose(compose) = template {
             // First fetch any file that the host already has at the template's path.
-            self.read_installations().await?;
+            self.read_installations(&[]).await?;
             compose.stand_in(&mut self.files);
         }
-        self.read_installations().await
+        self.read_installations(&[]).await
     }
 
     /// Inspects the given data directories on the host, skipping those that were already read.
@@ -162,9 +168,7 @@ impl<'a> HostInventory<'a> {
             .into_iter()
             .filter(|directories| !self.directories.contains_key(directories))
             .collect();
-        let questions = new.iter().map(|paths| {
-            question("directory", [&paths.data, paths.wal.as_deref().unwrap_or_default()])
-        });
+        let questions = new.iter().map(directory_question);
         let answers = self.session.recall(&questions.collect::<Vec<_>>()).await?;
 
         for (directories, answer) in new.into_iter().zip(answers) {
@@ -181,13 +185,10 @@ impl<'a> HostInventory<'a> {
         entry: &MemberSpec,
         live: &Observation,
     ) -> Result<(), Finding> {
-        let urls =
-            entry.peer_urls.iter().chain(&entry.client_urls).filter(|url| url.has_host_name());
-        let names: BTreeSet<_> = urls.map(Url::canonical_host).collect();
-        let questions = Vec::from_iter((!names.is_empty()).then(|| question("resolve", &names)));
-        let answer = self.session.ask(&questions).await?.pop().unwrap_or_default();
+        let Some(question) = resolve_question(entry) else { return Ok(()) };
+        let answer = self.session.recall_once(question).await?;
 
-        for name in names {
+        for name in host_names(entry) {
             let here = live.addresses.get(&name).into_iter().flatten().map(String::as_str);
             let is_own = |address: &&str| {
                 self.machine.addresses.values().flatten().any(|own| own == address)
@@ -236,7 +237,7 @@ impl<'a> HostInventory<'a> {
     }
 
     /// Finds the host's installations in its units, manifests and compose files, fetching each file that they refer to.
-    async fn read_installations(&mut self) -> Result<(), Finding> {
+    async fn read_installations(&mut self, guesses: &[String]) -> Result<(), Finding> {
         for _ in 0..MAX_ROUNDS {
             let units = self
                 .units
@@ -259,15 +260,33 @@ impl<'a> HostInventory<'a> {
                 break;
             }
 
-            let questions: Vec<_> =
-                lacking.iter().map(|pattern| format!("files {}", shell_pattern(pattern))).collect();
-            for (pattern, answer) in lacking.into_iter().zip(self.session.recall(&questions).await?)
-            {
+            let questions: Vec<_> = lacking.iter().map(|it| files_question(it)).collect();
+            let answers = self.session.recall_with_guesses(&questions, guesses).await?;
+            for (pattern, answer) in lacking.into_iter().zip(answers) {
                 self.files.insert(pattern, parse::files(&answer));
             }
         }
         Ok(())
     }
+}
+
+pub(super) fn files_question(pattern: &str) -> String {
+    format!("files {}", shell_pattern(pattern))
+}
+
+pub(super) fn directory_question(paths: &DataAndWalDirs) -> String {
+    question("directory", [&paths.data, paths.wal.as_deref().unwrap_or_default()])
+}
+
+/// Returns `None` if the entry's URLs have no host names.
+pub(super) fn resolve_question(entry: &MemberSpec) -> Option<String> {
+    let names = host_names(entry);
+    (!names.is_empty()).then(|| question("resolve", names))
+}
+
+fn host_names(entry: &MemberSpec) -> BTreeSet<String> {
+    let urls = entry.peer_urls.iter().chain(&entry.client_urls);
+    urls.filter(|url| url.has_host_name()).map(Url::canonical_host).collect()
 }
 
 /// Parses which tools a host lacks. Fails if the probe itself needs one of them, because its other answers would be

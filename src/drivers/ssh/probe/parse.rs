@@ -60,6 +60,13 @@ pub(super) struct RawDirectory {
     pub real_wal: String,
 }
 
+impl UnitState {
+    /// Whether the unit has this name or alias, with or without `.service`.
+    pub(super) fn is_called(&self, name: &str) -> bool {
+        self.names.iter().any(|own| own == name || own.strip_suffix(".service") == Some(name))
+    }
+}
+
 impl RawProcess {
     /// Returns the etcd settings in the process's flags and environment.
     pub(super) fn settings(&self) -> SettingValues {
@@ -101,17 +108,6 @@ pub(super) fn variables<'a>(lines: impl Iterator<Item = &'a str>) -> BTreeMap<St
     pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
 }
 
-/// The unit of each path that `unit_files` prints. Templates and unmatched patterns are skipped.
-pub(super) fn unit_names(answer: &ProbeAnswer) -> impl Iterator<Item = &str> {
-    let names = answer.0.lines().filter_map(|path| {
-        let mut parts = path.rsplit('/');
-        parts.find_map(|part| {
-            Some(part.strip_suffix(".d").unwrap_or(part)).filter(|name| name.ends_with(".service"))
-        })
-    });
-    names.filter(|name| !name.contains('*') && !name.ends_with("@.service"))
-}
-
 pub(super) fn units(answer: &ProbeAnswer) -> Vec<UnitState> {
     let mut units = BTreeMap::new();
     for block in answer.0.split("\n\n") {
@@ -135,6 +131,15 @@ pub(super) fn units(answer: &ProbeAnswer) -> Vec<UnitState> {
 
     units.remove("");
     units.into_values().collect()
+}
+
+/// Returns the paths in the lines `EnvironmentFiles=/etc/default/etcd (ignore_errors=yes)` of `units`.
+pub(super) fn environment_files(answer: &ProbeAnswer) -> impl Iterator<Item = &str> {
+    answer.0.lines().filter_map(|line| {
+        // Old versions of systemd print the name without the last letter.
+        let (name, value) = line.split_once('=')?;
+        name.starts_with("EnvironmentFile").then_some(value.rsplit_once(" (")?.0)
+    })
 }
 
 pub(super) fn files(answer: &ProbeAnswer) -> Vec<FetchedFile> {

@@ -5,11 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::base::finding::Finding;
 use crate::base::version::Version;
 use crate::drivers::script::guard_variables;
+use crate::drivers::ssh::probe::crashes::EventSource;
 use crate::drivers::ssh::probe::installation::Installation;
 use crate::drivers::ssh::probe::inventory::HostInventory;
 use crate::drivers::ssh::probe::session::{ProbeAnswer, question};
 use crate::drivers::ssh::probe::target::ProbeTarget;
-use crate::drivers::ssh::probe::{boot, changed_files, disks, key_pair, parse, selinux};
+use crate::drivers::ssh::probe::{boot, changed_files, crashes, disks, key_pair, parse, selinux};
 use crate::drivers::trial_start;
 use crate::etcd_config::{SettingName, SettingValues};
 use crate::evidence::hosts::{
@@ -41,6 +42,7 @@ enum ReadinessQuestion {
     NextBoot,
     Selinux,
     ChangedFiles,
+    Crashes(EventSource),
     File(String),
     PublicKey(String),
 }
@@ -49,17 +51,49 @@ impl ReadinessQuestion {
     /// Whether a cached answer must not be used. Another tool may replace the certificates or etcd during a rolling
     /// restart.
     const fn must_be_fresh(&self) -> bool {
-        matches!(self, Self::File(_) | Self::PublicKey(_) | Self::Version | Self::ChangedFiles)
+        matches!(
+            self,
+            Self::File(_)
+                | Self::PublicKey(_)
+                | Self::Version
+                | Self::ChangedFiles
+                | Self::Crashes(_)
+        )
     }
 }
 
 /// How much a readiness check covers.
 #[derive(Clone, Copy)]
-pub(super) enum ReadinessScope<'a> {
-    /// Only what the host needs to start etcd. This is repeated before each start.
+pub(super) struct ReadinessScope<'a> {
+    pub tests: HostTests,
+    /// The peers to connect to, each given as `host:port`.
+    pub peers: &'a BTreeSet<&'a str>,
+    pub reads_crashes: bool,
+}
+
+/// What a host is tested for, besides its next boot.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum HostTests {
+    /// Nothing: a process of this version runs with the host's settings, and no step is expected there.
+    None(Version),
+    /// The stop of such a process.
+    Stop(Version),
+    /// A start. This is repeated just before each one.
     Start,
-    /// Also the programs for a restore, and connections to these peers, each given as `host:port`.
-    Whole { peers: &'a BTreeSet<&'a str> },
+    /// A stop and a start. Beside a running member, also the programs that a recovery would need.
+    Change,
+    /// Those, a restore and a reboot.
+    All,
+}
+
+impl HostTests {
+    /// The version of the process that stands in for starting etcd's programs.
+    const fn running_version(self) -> Option<Version> {
+        match self {
+            Self::None(version) | Self::Stop(version) => Some(version),
+            Self::Start | Self::Change | Self::All => None,
+        }
+    }
 }
 
 impl HostInventory<'_> {
@@ -78,7 +112,8 @@ impl HostInventory<'_> {
         };
 
         let values = wanted.effective(facts);
-        let of_program = self.program_questions(facts, own, wanted).await?;
+        let ReadinessScope { tests, peers, reads_crashes } = scope;
+        let of_program = self.program_questions(facts, own, wanted, tests).await?;
         let edited = own.map_or(Ok(Vec::new()), |own| {
             self.files_with(own, target, facts, &wanted.changes(facts))
         });
@@ -86,11 +121,13 @@ impl HostInventory<'_> {
             own.and_then(|own| own.consumer_question(edited.as_deref().unwrap_or_default()));
         facts.unwritable = edited.err();
 
-        let (peers, of_tools) = match scope {
-            ReadinessScope::Start => (&BTreeSet::new(), None),
-            ReadinessScope::Whole { peers } => (peers, tools_of_unit(facts)),
-        };
-        let mut questions = questions(facts, own, peers);
+        let tries_tools =
+            tests == HostTests::All || (tests == HostTests::Change && facts.process.is_some());
+        let of_tools = tools_of_unit(facts).filter(|_| tries_tools);
+        let mut questions = questions(facts, own, scope);
+        let of_crashes =
+            crashes::questions(&facts.supervisor).into_iter().filter(|_| reads_crashes);
+        questions.extend(of_crashes.map(|(source, it)| (ReadinessQuestion::Crashes(source), it)));
         questions.extend(of_program);
         questions.extend(applicable([(Tools, of_tools.clone()), (Validation, validation)]));
         let paths = file_questions(facts, &values);
@@ -116,6 +153,10 @@ impl HostInventory<'_> {
             Some(CheckedKeyPair { certificate, key, matches })
         });
 
+        if reads_crashes {
+            facts.crash_history =
+                crashes::history(facts, |it| answer(ReadinessQuestion::Crashes(it)));
+        }
         facts.boot = self.boot_facts(facts, answer(NextBoot));
         facts.unknown_starter_hint =
             Some(answer(Doubt).0.clone()).filter(|doubt| !doubt.is_empty());
@@ -133,7 +174,10 @@ impl HostInventory<'_> {
 
         facts.readiness = HostReadiness {
             time: self.time,
-            version: installed(version, image_of_pod),
+            version: match version.get("running") {
+                Some(_) => tests.running_version(),
+                None => installed(version, image_of_pod),
+            },
             tried_image: tried_image.cloned(),
             rejection: version.0.lines().find(|line| is_rejection(line)).map(str::to_owned),
             rejected_settings: trial_start::rejection(&answer(TrialStart).0, &values),
@@ -195,10 +239,16 @@ impl HostInventory<'_> {
         facts: &mut HostFacts,
         own: Option<&Installation>,
         wanted: &StartSettings,
+        tests: HostTests,
     ) -> Result<Vec<(ReadinessQuestion, String)>, Finding> {
         let name = wanted.effective(facts).remove(&SettingName::IMAGE);
-        let of_program = |program: Option<String>| {
-            Some(question("version", [program?].into_iter().chain(flags(facts, wanted)?)))
+        let proof =
+            tests.running_version().and(facts.process.as_ref()).map(|it| it.pid.to_string());
+        let of_program = |facts: &HostFacts, program: Option<String>| {
+            let function = if proof.is_some() { "version_unless_running" } else { "version" };
+            let arguments =
+                proof.clone().into_iter().chain([program?]).chain(flags(facts, wanted)?);
+            Some(question(function, arguments))
         };
         let binary_of = |process: &RunningEtcd| format!("/proc/{}/exe", process.pid);
 
@@ -227,16 +277,16 @@ impl HostInventory<'_> {
                 }
                 (None, Supervisor::Kubelet(_)) => {
                     let program = facts.process.as_ref().map(binary_of);
-                    (of_program(program.clone()), Some(question("images", name)), program)
+                    (of_program(facts, program.clone()), Some(question("images", name)), program)
                 }
                 (None, supervisor) => {
                     let program = supervisor.plain_unit().and_then(|unit| unit.program.clone());
-                    (of_program(program.clone()), None, program)
+                    (of_program(facts, program.clone()), None, program)
                 }
             };
 
         let trial = match program {
-            Some(program) if facts.stored.is_some() => {
+            Some(program) if facts.stored.is_some() && proof.is_none() => {
                 trial_start::command(&program, &wanted.effective(facts))
             }
             _ => None,
@@ -254,8 +304,9 @@ impl HostInventory<'_> {
 fn questions(
     facts: &HostFacts,
     own: Option<&Installation>,
-    peers: &BTreeSet<&str>,
+    ReadinessScope { tests, peers, .. }: ReadinessScope<'_>,
 ) -> Vec<(ReadinessQuestion, String)> {
+    let may_stop = !matches!(tests, HostTests::None(_));
     let (data, sandbox) = (&facts.data, facts.supervisor.sandbox());
     applicable([
         (ReadinessQuestion::Account, Some(account(facts, own))),
@@ -269,7 +320,10 @@ fn questions(
             (!peers.is_empty())
                 .then(|| question("reach", peers.iter().map(|peer| destination(own, peer)))),
         ),
-        (ReadinessQuestion::Doubt, Some(format!("({}\ndoubt)", guard_variables(facts)))),
+        (
+            ReadinessQuestion::Doubt,
+            may_stop.then(|| format!("({}\ndoubt)", guard_variables(facts))),
+        ),
         (ReadinessQuestion::Mentions, mentions(own)),
         (
             ReadinessQuestion::Restorer,
@@ -280,7 +334,7 @@ fn questions(
         ),
         (
             ReadinessQuestion::Dependents,
-            facts.unit_to_stop().map(|unit| question("dependents", [unit])),
+            facts.unit_to_stop().filter(|_| may_stop).map(|unit| question("dependents", [unit])),
         ),
         (
             ReadinessQuestion::Links,
@@ -289,7 +343,7 @@ fn questions(
         ),
         (ReadinessQuestion::ChangedFiles, changed_files::of_process(facts)),
         (ReadinessQuestion::Architecture, Some("architecture".to_owned())),
-        (ReadinessQuestion::NextBoot, Some(boot::next_boot(facts))),
+        (ReadinessQuestion::NextBoot, Some(boot::next_boot(facts, tests == HostTests::All))),
     ])
 }
 

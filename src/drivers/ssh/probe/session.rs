@@ -1,6 +1,6 @@
 //! Asks a host questions, which are calls of the probe's shell functions.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::process;
 use std::time::Duration;
 
@@ -91,8 +91,19 @@ impl ProbeSession<'_> {
 
     /// Like [`ask`](Self::ask), but uses recently cached answers. For the questions of an inventory.
     pub(super) async fn recall(&self, questions: &[String]) -> Result<Vec<ProbeAnswer>, Finding> {
-        let likely = self.ssh.recent.extend_inventory(&self.host, questions);
-        self.recall_after(None, questions, &likely).await
+        self.recall_with_guesses(questions, &[]).await
+    }
+
+    /// Like [`recall`](Self::recall). If that takes a round trip, it also fetches the answers to the `guesses`.
+    pub(super) async fn recall_with_guesses(
+        &self,
+        questions: &[String],
+        guesses: &[String],
+    ) -> Result<Vec<ProbeAnswer>, Finding> {
+        let mut likely =
+            BTreeSet::from_iter(self.ssh.recent.extend_inventory(&self.host, questions));
+        likely.extend(guesses.iter().filter(|guess| !questions.contains(guess)).cloned());
+        self.recall_after(None, questions, &Vec::from_iter(likely)).await
     }
 
     /// Like [`recall`](Self::recall), for questions that run as the account that the first question selects.
@@ -143,6 +154,11 @@ impl ProbeSession<'_> {
 
     pub(super) async fn ask_one(&self, question: String) -> Result<ProbeAnswer, Finding> {
         Ok(self.ask(&[question]).await?.pop().unwrap_or_default())
+    }
+
+    /// Uses a cached answer, but does not make the question a part of later inventories.
+    pub(super) async fn recall_once(&self, question: String) -> Result<ProbeAnswer, Finding> {
+        Ok(self.recall_after(None, &[question], &[]).await?.pop().unwrap_or_default())
     }
 
     pub(super) async fn recall_one(&self, question: &str) -> Result<ProbeAnswer, Finding> {

@@ -29,7 +29,7 @@ pub(in crate::drivers::ssh) struct ProbeTarget {
 
 impl ProbeTarget {
     /// One target for each entry, and one for each live member that has no entry on its host.
-    pub(super) fn all(topology: &Topology, live: &Observation) -> Vec<Self> {
+    pub(in crate::drivers::ssh) fn all(topology: &Topology, live: &Observation) -> Vec<Self> {
         let mut members: Vec<_> = live.members.iter().collect();
         let mut targets = Vec::new();
         for entry in &topology.members {
@@ -103,6 +103,16 @@ impl ProbeTarget {
             data_dir,
             wal_dir,
         }
+    }
+
+    /// The name of the member's unit, if known. Those of manifests and containers have characters that no unit has.
+    pub(super) fn unit(&self) -> Option<&str> {
+        self.supervisor.as_deref().filter(|name| !name.contains(['/', ' ']))
+    }
+
+    /// Whether the cluster gives reason to believe that the host is off.
+    pub(super) fn may_be_off(&self) -> bool {
+        self.member.as_ref().is_some_and(|it| matches!(it.health, Health::Dead | Health::Unknown))
     }
 
     /// Whether the member is dead and not in the file, and a plan only removes it without working on its host.

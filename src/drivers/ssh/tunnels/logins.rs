@@ -2,17 +2,20 @@
 //! only the first observation.
 
 use std::collections::BTreeMap;
+use std::future::pending;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, sleep_until, timeout_at};
 
 use crate::base::awaited::AwaitedGuard;
 use crate::base::finding::{Code, Finding};
 use crate::base::url::Url;
-use crate::drivers::ssh::login::{FailedLogin, SshLogin, SshMaster, lost_connection};
+use crate::drivers::ssh::login::{
+    FailedLogin, SshLogin, SshMaster, late_after, lost_connection, with_turn,
+};
 
 /// The extra time that a first login gets, on top of three times the slowest successful login.
 const GRACE: Duration = Duration::from_secs(2);
@@ -22,14 +25,6 @@ const RETRY: Duration = Duration::from_secs(2);
 
 /// The pause before a retry if authentication failed. Tools such as fail2ban count those attempts.
 const RETRY_REJECTED: Duration = Duration::from_secs(60);
-
-/// Limits concurrent logins across all clusters of a command. By default, sshd on a jump host drops logins once ten are
-/// in progress.
-static TURNS: Semaphore = Semaphore::const_new(8);
-
-/// How long a login may hold a permit of `TURNS`. By then it has passed the jump host, and is waiting for a host that
-/// is off.
-const TURN: Duration = Duration::from_secs(2);
 
 #[derive(Debug)]
 pub(super) struct MasterPool {
@@ -43,10 +38,22 @@ type LoginStates = BTreeMap<String, LoginState>;
 
 #[derive(Debug)]
 enum LoginState {
-    FirstLogin { began: Instant },
-    Open { master: Arc<SshMaster>, took: Duration },
-    Failed { why: Finding, retry_at: Instant },
-    Retrying { why: Finding },
+    /// A login `is_last` if another had ended when it began: only the member list has named its host.
+    FirstLogin {
+        began: Instant,
+        is_last: bool,
+    },
+    Open {
+        master: Arc<SshMaster>,
+        took: Duration,
+    },
+    Failed {
+        why: Finding,
+        retry_at: Instant,
+    },
+    Retrying {
+        why: Finding,
+    },
 }
 
 impl MasterPool {
@@ -61,7 +68,7 @@ impl MasterPool {
         self.begin(host, url);
 
         let first_began = |states: &LoginStates| match states.get(host) {
-            Some(LoginState::FirstLogin { began }) => Some(*began),
+            Some(LoginState::FirstLogin { began, .. }) => Some(*began),
             _ => None,
         };
         let deadline =
@@ -74,6 +81,22 @@ impl MasterPool {
             // `master` reports how far the login has come.
             let _ =
                 timeout_at(deadline, states.wait_for(|states| first_began(states).is_none())).await;
+        }
+    }
+
+    /// Returns once the first login to a host has taken longer than those to the others, or at once if it began after
+    /// them. Never returns otherwise.
+    pub(super) async fn is_late(&self, host: &str) {
+        let due = |states: &LoginStates| match states.get(host)? {
+            LoginState::FirstLogin { began, is_last: true } => Some(*began),
+            LoginState::FirstLogin { began, .. } => Some(*began + late_after(slowest(states)?)),
+            _ => None,
+        };
+        let known =
+            self.states.subscribe().wait_for(|it| due(it).is_some()).await.map(|it| due(&it));
+        match known {
+            Ok(Some(due)) => sleep_until(due).await,
+            _ => pending().await,
         }
     }
 
@@ -107,8 +130,9 @@ impl MasterPool {
     }
 
     pub(super) fn begin(&self, host: &str, url: &Url) {
+        let is_last = slowest(&self.states.borrow()).is_some();
         let next = match self.states.borrow().get(host) {
-            None => LoginState::FirstLogin { began: Instant::now() },
+            None => LoginState::FirstLogin { began: Instant::now(), is_last },
             Some(LoginState::Failed { why, retry_at }) if *retry_at <= Instant::now() => {
                 LoginState::Retrying { why: why.clone() }
             }
@@ -136,12 +160,8 @@ async fn keep(
     host: &str,
     url: &Url,
 ) -> FailedLogin {
-    let (began, mut attempt) = (Instant::now(), Box::pin(login.master(host)));
-    let turn = TURNS.acquire().await;
-    let early = timeout(TURN, &mut attempt).await;
-    drop(turn);
-
-    let (master, control) = match if let Ok(early) = early { early } else { attempt.await } {
+    let began = Instant::now();
+    let (master, control) = match with_turn(login.master(host)).await {
         Ok(opened) => opened,
         Err(why) => return why,
     };
