@@ -156,7 +156,7 @@ impl<'a> ClusterApply<'a> {
             }
             ApplyInput::Recovery(asked) => {
                 let (lost, disks) = asked.survey(&cluster, &machines, console).await?;
-                let (file, request, seen) = (&asked.file, &asked.request, lost.recording.clone());
+                let (file, request, seen) = (&wanted.file, &asked.request, lost.recording.clone());
                 let made =
                     plan_recovery_or_rest(file, seen, request, flags, &cluster, &mut machines);
                 let FilePlan { plan, file, request, hosts } = Box::pin(made).await?;

@@ -91,6 +91,8 @@ impl Cluster {
             return self.explain_connection(endpoint, status);
         }
 
+        // The calls that were sent with this one may have left a connection half open.
+        self.state().connections.remove(endpoint);
         match self.connector().page(endpoint, "/version", PageEncoding::Identity).await {
             // The member has started between the two requests.
             Ok(_) if message.contains(CONNECT_ERROR) => unreachable(endpoint, &message),

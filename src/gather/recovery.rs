@@ -11,7 +11,7 @@ use crate::planner::plan_or_fetch::EvidenceFlags;
 use crate::planner::procedures::recovery::repeated::{self, RecoveredCluster};
 use crate::planner::procedures::recovery::serving;
 use crate::planner::request::{PlanRequest, PlanTask};
-use crate::topology::TopologyFile;
+use crate::topology::{TopologyFile, check_policy};
 
 /// A plan for `apply -f`, with what it was made from.
 #[derive(Debug)]
@@ -29,18 +29,23 @@ pub struct FilePlan {
 /// Plans a recovery from the `recording` of its remains, as `recover` does. If the cluster has its quorum back, plans
 /// only the members that it still lacks.
 pub async fn plan_recovery_or_rest(
-    file: &TopologyFile,
+    written: &TopologyFile,
     recording: Recording,
     request: &PlanRequest,
     flags: EvidenceFlags,
     cluster: &impl Etcd,
     hosts: &mut impl HostOperations,
 ) -> Result<FilePlan, Vec<Finding>> {
+    let file = &written.for_recovery();
     let remains = &recording.evidence.remains;
     if let Some(live) = serving(file, &remains.survey)
         && let intent = last_apply::intent_or_restore(cluster, live).await
         && let Some(recovered) = RecoveredCluster::new(file, remains, live, intent.as_ref())
     {
+        if !recovered.is_unfinished {
+            check_policy(&written.warnings)?;
+        }
+
         // `--allow-outage` was given for the restore, and does not carry over.
         let request = request.for_other_task(PlanTask::default());
         let (plan, hosts) =

@@ -38,6 +38,25 @@ pub struct DiskReading {
     read_at: Duration,
 }
 
+impl DiskReading {
+    /// Whether the reading is recent, and each host that it lacks is still as it was. One that is back may have newer data.
+    async fn is_current(
+        &self,
+        topology: &Topology,
+        cluster: &impl Etcd,
+        hosts: &impl HostOperations,
+    ) -> bool {
+        if cluster.now().saturating_sub(self.read_at) >= DISKS_LAST {
+            return false;
+        }
+
+        let mut unread = topology.clone();
+        unread.members.retain(|entry| self.disks.failures.contains_key(&entry.name));
+        let now = hosts.inspect_disks(&unread).await;
+        now.inspections.is_empty() && now.hosts.unreachable == self.disks.hosts.unreachable
+    }
+}
+
 /// Returns the disks of a recovery. They are read again unless the `earlier` reading is still current.
 pub(crate) async fn current_disks(
     earlier: Option<DiskReading>,
@@ -45,9 +64,9 @@ pub(crate) async fn current_disks(
     cluster: &impl Etcd,
     hosts: &impl HostOperations,
 ) -> DiskInspections {
-    match earlier.filter(|it| cluster.now().saturating_sub(it.read_at) < DISKS_LAST) {
-        Some(earlier) => earlier.disks,
-        None => hosts.inspect_disks(topology).await,
+    match earlier {
+        Some(earlier) if earlier.is_current(topology, cluster, hosts).await => earlier.disks,
+        _ => hosts.inspect_disks(topology).await,
     }
 }
 

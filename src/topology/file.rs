@@ -33,6 +33,11 @@ pub struct Source {
 }
 
 impl TopologyFile {
+    /// Returns this file without its warnings, which would distract from an outage.
+    pub(crate) fn for_recovery(&self) -> Self {
+        Self { warnings: Vec::new(), ..self.clone() }
+    }
+
     /// Whether this is a v1 file that compared no settings before 0.8.
     pub(crate) fn has_never_compared(&self) -> bool {
         self.uncompared_settings.as_ref().is_some_and(|it| it.with == UncomparedWith::Anything)

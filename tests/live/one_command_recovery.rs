@@ -32,6 +32,12 @@ fn the_same_command_finishes_a_recovery_with_the_id_of_the_lost_cluster() {
 }
 
 #[test]
+fn the_flags_do_not_lift_the_policy_of_a_cluster_that_has_a_quorum() {
+    let stage = with_file("m2 m3 m4 m5");
+    assert!(stage.run(RECOVER, 1).contains("[E0119]"));
+}
+
+#[test]
 fn a_rollback_is_repeated_only_by_a_saved_plan() {
     let stage = with_file("m2 m3 m4");
     stage.run("backup -f test.yaml backups", 0);

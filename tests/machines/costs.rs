@@ -11,12 +11,14 @@ use crate::cluster::{endpoint, make_leader};
 use crate::layouts::Layout;
 use crate::operator::{self, Output, apply, plan};
 
-const PLAN: Costs = Costs { logins: 3, round_trips: 3, scripts_kib: 190, programs: 0 };
-const ROLLING_CHANGE: Costs = Costs { logins: 3, round_trips: 31, scripts_kib: 250, programs: 0 };
-const REPLACEMENT: Costs = Costs { logins: 4, round_trips: 13, scripts_kib: 290, programs: 0 };
+const PLAN: Costs = Costs { logins: 3, requests: 5, scripts_kib: 140, programs: 0 };
+const ROLLING_CHANGE: Costs = Costs { logins: 3, requests: 31, scripts_kib: 250, programs: 0 };
+const REPLACEMENT: Costs = Costs { logins: 4, requests: 13, scripts_kib: 290, programs: 0 };
 /// Until the first member serves. After that, timing decides whether a learner stalls and is restarted. Two of the
 /// logins are the attempts to reach the lost hosts.
-const RECOVERY: Costs = Costs { logins: 5, round_trips: 65, scripts_kib: 260, programs: 1 };
+const RECOVERY: Costs = Costs { logins: 5, requests: 65, scripts_kib: 260, programs: 1 };
+/// The requests of a plan that go to a host. The others find their answers in these.
+const PROBE_ROUND_TRIPS: usize = 3;
 const DEAD_HOST_TIMEOUTS: usize = 1;
 
 #[derive(Clone, Copy, Debug)]
@@ -24,7 +26,7 @@ struct Costs {
     logins: usize,
     /// The requests to the busiest host. Those that the cache has answered count too, because it expires on a slow
     /// machine. Polls do not count, and nor do reads of database pages, whose number depends on the data.
-    round_trips: usize,
+    requests: usize,
     /// The size of all scripts, without the questions of the probes and the polls.
     scripts_kib: u64,
     /// The size of the uploaded files, in copies of etcdplan.
@@ -36,7 +38,9 @@ pub(crate) fn run(_: &Layout) {
     operator::upload_whole_program();
     make_leader(1, &[1, 2, 3]);
     operator::export("ETCDPLAN_LOG", "debug");
-    PLAN.assert_covers(&plan("", 0));
+    let planned = plan("", 0);
+    PLAN.assert_covers(&planned);
+    assert!(probes_sent(&planned.all, 1) <= PROBE_ROUND_TRIPS, "{}", planned.all);
 
     operator::replace(3, 4);
     REPLACEMENT.assert_covers(&apply("", 0));
@@ -71,6 +75,22 @@ fn replace_dead(dead: usize, spare: usize, more: &str) {
     bed::run(dead, "rm -r /var/lib/etcd/default/member");
 }
 
+fn events(log: &str) -> impl Iterator<Item = &str> {
+    log.lines().filter_map(|line| Some(line.split_once(" DEBUG ")?.1))
+}
+
+fn words(event: &str) -> Vec<&str> {
+    event.split(' ').map(|word| word.trim_matches(['`', ':'])).collect()
+}
+
+fn probes_sent(log: &str, host: usize) -> usize {
+    let address = bed::address(host).to_string();
+    let is_probe = |event: &str| matches!(words(event)[..], ["sending", to, _, "bytes", "to", "probe"] if to == address);
+    let sent = events(log).filter(|event| is_probe(event)).count();
+    assert!(sent > 0, "the log has changed its wording");
+    sent
+}
+
 /// Counts the waits for a host that is off. The first wait for its login is free if the login began before etcd's port
 /// had timed out.
 fn timeouts(log: &str, host: usize) -> usize {
@@ -87,9 +107,9 @@ impl Costs {
     fn assert_covers(self, output: &Output) {
         let spent = Self::in_log(&output.all);
         println!("== `{}`: {spent:?}", output.line);
-        assert!(spent.round_trips > 0 && spent.scripts_kib > 0, "the log has changed its wording");
+        assert!(spent.requests > 0 && spent.scripts_kib > 0, "the log has changed its wording");
         let is_covered = spent.logins == self.logins
-            && spent.round_trips <= self.round_trips
+            && spent.requests <= self.requests
             && spent.scripts_kib <= self.scripts_kib
             && spent.programs == self.programs;
         assert!(is_covered, "`{}` has {spent:?}, and is pinned at {self:?}", output.line);
@@ -97,14 +117,13 @@ impl Costs {
 
     fn in_log(log: &str) -> Self {
         let (mut logins, mut script_bytes, mut file_bytes) = (0, 0, 0);
-        let mut requests = BTreeMap::<&str, usize>::new();
+        let mut by_host = BTreeMap::<&str, usize>::new();
         // A background probe that is too slow loses its connection. Setting up the next one is free.
         let mut abandoned = BTreeSet::new();
         let mut reconnecting = BTreeSet::new();
 
-        for (_, event) in log.lines().filter_map(|line| line.split_once(" DEBUG ")) {
-            let words: Vec<_> = event.split(' ').map(|it| it.trim_matches(['`', ':'])).collect();
-            match words[..] {
+        for event in events(log) {
+            match words(event)[..] {
                 ["starting", "ssh", "to", host] if abandoned.remove(host) => {
                     reconnecting.insert(host);
                 }
@@ -113,9 +132,9 @@ impl Costs {
                     abandoned.insert(host);
                 }
                 ["reused", .., host] | ["sending", host, _, "bytes", "to", "probe"] => {
-                    *requests.entry(host).or_default() += 1;
+                    *by_host.entry(host).or_default() += 1;
                 }
-                ["asked", host, "database_header", ..] => *requests.entry(host).or_default() -= 1,
+                ["asked", host, "database_header", ..] => *by_host.entry(host).or_default() -= 1,
                 ["sending", host, bytes, "bytes", "to", verb, ..] => {
                     let bytes: u64 = bytes.parse().unwrap();
                     match verb {
@@ -125,7 +144,7 @@ impl Costs {
                         "define" => script_bytes += bytes,
                         _ => {
                             script_bytes += bytes;
-                            *requests.entry(host).or_default() += 1;
+                            *by_host.entry(host).or_default() += 1;
                         }
                     }
                 }
@@ -135,7 +154,7 @@ impl Costs {
 
         Self {
             logins,
-            round_trips: requests.into_values().max().unwrap_or_default(),
+            requests: by_host.into_values().max().unwrap_or_default(),
             scripts_kib: script_bytes.div_ceil(1024),
             programs: file_bytes.div_ceil(fs::metadata(operator::program()).unwrap().len()),
         }

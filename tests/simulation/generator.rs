@@ -415,6 +415,7 @@ impl Operator {
             Target::Job | Target::Call | Target::Write => true,
             Target::Prepare => site.prepares(),
             Target::Provide => site.provisions,
+            Target::Prompt => false,
         };
         let targets: Vec<_> = Target::iter().filter(occurs).collect();
         let accidents: Vec<_> =

@@ -423,6 +423,7 @@ impl Life {
             flags.replace.clone_from(&change.members.replace);
         }
 
+        scene.prompt();
         let journals = (!self.stops_before_steps).then_some(&mut self.journals);
         let (interrupts, database_opens_in) =
             scene.with(|state| (state.interrupts.clone(), state.world.database_opens_in));

@@ -53,7 +53,8 @@ fn the_rest_of_a_recovery_takes_the_corrected_file() {
 
 #[test]
 fn a_cluster_with_a_quorum_loses_no_voter_and_restarts_none() {
-    for edit in ["m1 m2 m4 version=3.6", "m1 m2 m3 version=3.6 heartbeat=150"] {
+    let grown = "m1 m2 m3 m4 m5 version=3.6 heartbeat=150";
+    for edit in ["m1 m2 m4 version=3.6", "m1 m2 m3 version=3.6 heartbeat=150", grown] {
         let printed = last_output(&format!(
             "cluster m1 m2 m3 version=3.6 driver=process\nfile {edit}\nrecover --at-once --lost m3"
         ));
@@ -78,4 +79,18 @@ fn the_command_of_an_earlier_outage_is_refused_in_the_next() {
     let recover = "recover --at-once --lost m2,m3";
     let printed = after_outage(&format!("{recover}\noff 4\noff 5\n{recover}"));
     assert!(printed.contains("E0482") && printed.ends_with("exit code 3"), "{printed}");
+}
+
+#[test]
+fn a_lost_host_that_returns_at_the_prompt_is_read() {
+    let printed = last_output(
+        "cluster m1 m2 m3 version=3.6 driver=exec policy=refresh\n\
+         apply\n\
+         crash 1\n\
+         vanish 2\n\
+         off 3\n\
+         file m1 m4 m3 version=3.6\n\
+         recover --at-once --lost m2,m3 ! on 3 before prompt 1",
+    );
+    assert!(printed.contains("E0422") && printed.ends_with("exit code 4"), "{printed}");
 }

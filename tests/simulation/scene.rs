@@ -127,6 +127,16 @@ impl Scene {
         Ok(answer)
     }
 
+    /// Lets the fault happen that the story has for the prompt.
+    pub fn prompt(&self) {
+        self.with(|state| {
+            if let Some(Mishap { blow: Blow::Fault(fault), .. }) = state.mishap_at(Target::Prompt) {
+                state.judge.struck_by(Blow::Fault(fault), &state.world);
+                state.world.suffer(fault);
+            }
+        });
+    }
+
     async fn strike(&self, blow: Option<Blow>, limit: Duration) -> Result<(), Failed> {
         let Some(blow) = blow else { return Ok(()) };
         self.with(|state| state.judge.struck_by(blow, &state.world));

@@ -327,6 +327,8 @@ pub enum Target {
     Prepare,
     /// A file that `install` or `tls` puts on a host.
     Provide,
+    /// The plan is made, and the operator reads it. Only a fault strikes there, and only in written stories.
+    Prompt,
 }
 
 /// `reboot 2`: what happens to a host. `fill` and `grow` ignore the host.

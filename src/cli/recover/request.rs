@@ -73,8 +73,7 @@ impl RecoveryRequest {
             by_hand.insert(name.clone(), Inspection::from_json(&name, &file::text(path)?)?);
         }
 
-        // Warnings about the file would distract from an outage.
-        let file = TopologyFile { warnings: Vec::new(), ..wanted.file.clone() };
+        let file = wanted.file.for_recovery();
         let task = PlanTask::Recover { in_place: flags.in_place };
         let request = PlanRequest { task, allow_outage, ..PlanRequest::without_flags(&file) };
         Ok(Self { file, request, named, by_hand, about_backup })

@@ -66,7 +66,7 @@ pub(super) fn mishap(rng: &mut Rng) -> Mishap {
         target: pick(
             rng,
             &Target::iter()
-                .filter(|it| ![Target::Prepare, Target::Provide].contains(it))
+                .filter(|it| ![Target::Prepare, Target::Provide, Target::Prompt].contains(it))
                 .collect::<Vec<_>>(),
         ),
         nth: pick(rng, &[1, 1, 1, 2, 3]),

@@ -46,6 +46,7 @@ const NO_HASH: &str = "the fault no-hash: no setting makes etcd refuse only that
 fn obstacle(Mishap { blow, target, .. }: Mishap) -> Option<&'static str> {
     match (blow, target) {
         (Blow::Fault(Fault { kind: FaultKind::NoHash, .. }), _) => Some(NO_HASH),
+        (_, Target::Prompt) => Some("a fault at the prompt: these runs have `--yes`"),
         (_, Target::Write) => Some("a mishap at a write: nothing shows when a run writes its keys"),
         (Blow::Accident(Accident::Fail | Accident::Hang), Target::Call) => {
             Some("a call that fails or hangs: no relay stands between the run and etcd")

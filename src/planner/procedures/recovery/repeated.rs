@@ -25,7 +25,7 @@ pub(crate) struct RecoveredCluster {
     /// A warning for each of those entries.
     left_out: Vec<Finding>,
     /// Whether the cluster has recorded that a recovery created it, and has not finished.
-    is_unfinished: bool,
+    pub is_unfinished: bool,
 }
 
 impl RecoveredCluster {
@@ -73,7 +73,7 @@ impl RecoveredCluster {
         // The corrected file may have other settings for the members that run, or another host for a learner.
         let is_foreign = |change: &&Change| match change.kind {
             ChangeKind::Keep | ChangeKind::Add => false,
-            ChangeKind::Restart => !is_finishing,
+            ChangeKind::Restart => !self.is_unfinished,
             _ => !is_finishing || is_voter(change),
         };
         let foreign = plan.changes.iter().filter(is_foreign);
