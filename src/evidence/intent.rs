@@ -10,9 +10,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::json;
 use crate::cluster::action::Action;
-use crate::cluster::member::{MemberId, Name};
+use crate::cluster::member::{ClusterId, MemberId, Name};
 use crate::cluster::observation::{LiveMember, Observation};
-use crate::cluster::op::Op;
+use crate::cluster::op::{Op, Origin};
 use crate::evidence::comparison::Divergence;
 use crate::evidence::given_settings::GivenSettings;
 use crate::evidence::reboots::Reboots;
@@ -108,6 +108,22 @@ pub struct Intent {
     /// What it takes to undo the change in the topology file. Absent unless the plan is a change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) undo: Option<FileUndo>,
+    /// The interrupted recovery that this apply continues.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) continued_recovery: Option<BegunRecovery>,
+}
+
+/// What a recovery has left behind, and what it has restored.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct BegunRecovery {
+    /// The id of the cluster that had lost its quorum.
+    pub old_cluster: ClusterId,
+    /// Its members.
+    pub old_members: Vec<LiveMember>,
+    /// The SHA-256 digest of the backup, if one was restored.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup: Option<String>,
 }
 
 /// What a change has edited in the topology file, besides the version.
@@ -145,6 +161,22 @@ pub(crate) fn is_upkeep<'a>(steps: impl IntoIterator<Item = &'a Action>) -> bool
 }
 
 impl Intent {
+    /// The recovery that this apply performs or continues.
+    pub(crate) fn recovery(&self) -> Option<BegunRecovery> {
+        let Some(restore) = self.steps.iter().map(Action::op).find(|op| op.replaces_cluster())
+        else {
+            return self.continued_recovery.clone();
+        };
+        Some(BegunRecovery {
+            old_cluster: self.base.cluster_id,
+            old_members: self.base.members.clone(),
+            backup: match restore {
+                Op::Restore { from: Origin::Backup { sha256, .. }, .. } => Some(sha256.clone()),
+                _ => None,
+            },
+        })
+    }
+
     pub(crate) fn is_upkeep(&self) -> bool {
         is_upkeep(&self.steps)
     }

@@ -11,13 +11,16 @@ use crate::backend::{Etcd, HostOperations};
 use crate::base::finding::Finding;
 use crate::base::url::Url;
 use crate::cluster::member::MemberId;
-use crate::cluster::observation::LiveMember;
+use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::op::DataLocation;
+use crate::evidence::intent::BegunRecovery;
 use crate::evidence::lost_members::{HostWait, LostMemberTraces, OldHost, PeerPort};
 use crate::plan::Plan;
 use crate::plan::job::Job;
 use crate::plan::purpose::PlanPurpose;
-use crate::planner::procedures::recovery::lost_members::{given_up, refusal};
+use crate::planner::procedures::recovery::lost_members::{
+    given_up, refusal, runs_beside_the_recovered,
+};
 
 /// Asks the old host and the peer port of each member that the plan gives up, unless its traces are `known`. All waits
 /// overlap.
@@ -56,6 +59,25 @@ pub(crate) async fn refusals(
         refused.retain(|(lost, _)| live.member(lost.id).is_none_or(|it| it.endpoint.is_none()));
     }
     refused.into_iter().map(|(_, refusal)| refusal).collect()
+}
+
+/// Refuses to continue a recovery while a member that it has given up answers as part of the old cluster.
+pub(crate) async fn check_none_is_back(
+    begun: &BegunRecovery,
+    live: &Observation,
+    cluster: &impl Etcd,
+) -> Result<(), Vec<Finding>> {
+    let is_reused = |url: &Url| live.members.iter().any(|member| member.peer_urls.contains(url));
+    let ports =
+        begun.old_members.iter().flat_map(|old| old.peer_urls.iter().map(move |url| (old, url)));
+    let asked = ports.filter(|(_, url)| !is_reused(url)).map(async |(old, url)| {
+        let is_back = cluster.accepts_connections(url).await
+            && cluster.cluster_at_peer_url(url).await == Some(begun.old_cluster);
+        is_back.then(|| runs_beside_the_recovered(old, url))
+    });
+
+    let refusals: Vec<_> = join_all(asked).await.into_iter().flatten().collect();
+    if refusals.is_empty() { Ok(()) } else { Err(refusals) }
 }
 
 async fn traces(

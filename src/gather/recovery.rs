@@ -4,6 +4,7 @@ use crate::backend::keys::last_apply;
 use crate::backend::{Etcd, HostOperations};
 use crate::base::finding::Finding;
 use crate::evidence::recording::Recording;
+use crate::gather::lost_members;
 use crate::gather::planning::{plan_live, plan_recovery};
 use crate::host_checks::verdict::HostCheck;
 use crate::plan::Plan;
@@ -42,8 +43,9 @@ pub async fn plan_recovery_or_rest(
         && let intent = last_apply::intent_or_restore(cluster, live).await
         && let Some(recovered) = RecoveredCluster::new(file, remains, live, intent.as_ref())
     {
-        if !recovered.is_unfinished {
-            check_policy(&written.warnings)?;
+        match &recovered.begun {
+            Some(begun) => lost_members::check_none_is_back(begun, live, cluster).await?,
+            None => check_policy(&written.warnings)?,
         }
 
         // `--allow-outage` was given for the restore, and does not carry over.

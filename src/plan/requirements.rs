@@ -273,6 +273,7 @@ impl Plan {
             replace: BTreeSet::new(),
             ready_api_servers: BTreeSet::new(),
             undo: None,
+            continued_recovery: None,
         }
     }
 }

@@ -25,8 +25,9 @@ fn the_same_command_finishes_a_recovery_with_the_id_of_the_lost_cluster() {
     let stopped = stage.run(&format!("{RECOVER} {CONFIRMED} --until 3"), 0);
     assert!(stopped.contains("cluster.id: ") && stopped.contains("To continue: "), "{stopped}");
 
+    stage.run(&format!("{RECOVER} --until 1"), 0);
     let rest = stage.run(RECOVER, 0);
-    assert!(rest.contains("[W0594]") && rest.contains("2 added"), "{rest}");
+    assert!(rest.contains("[W0594]") && rest.contains("promote m6"), "{rest}");
     assert!(rest.contains("cluster.id: "), "{rest}");
     assert!(stage.run(RECOVER, 3).contains("[E0201]"));
 }
@@ -34,6 +35,7 @@ fn the_same_command_finishes_a_recovery_with_the_id_of_the_lost_cluster() {
 #[test]
 fn the_flags_do_not_lift_the_policy_of_a_cluster_that_has_a_quorum() {
     let stage = with_file("m2 m3 m4 m5");
+    stage.edit(|file| file["policy"]["allowEvenVoters"] = false.into());
     assert!(stage.run(RECOVER, 1).contains("[E0119]"));
 }
 
@@ -45,6 +47,7 @@ fn a_rollback_is_repeated_only_by_a_saved_plan() {
     let flags = format!("-f test.yaml --backup {} --allow-outage", backup.path().display());
     assert!(stage.run(&format!("recover {flags}"), 0).contains("To recover: "));
     stage.run(&format!("apply {flags} --yes --until 8"), 0);
+    stage.run(&format!("apply {flags} --yes --until 1"), 0);
     assert!(stage.run(&format!("apply {flags} --yes"), 0).contains("[W0594]"));
 
     stage.write("m2 m3 m4");

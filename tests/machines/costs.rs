@@ -12,11 +12,11 @@ use crate::layouts::Layout;
 use crate::operator::{self, Output, apply, plan};
 
 const PLAN: Costs = Costs { logins: 3, requests: 5, scripts_kib: 140, programs: 0 };
-const ROLLING_CHANGE: Costs = Costs { logins: 3, requests: 31, scripts_kib: 250, programs: 0 };
-const REPLACEMENT: Costs = Costs { logins: 4, requests: 13, scripts_kib: 290, programs: 0 };
+const ROLLING_CHANGE: Costs = Costs { logins: 3, requests: 26, scripts_kib: 205, programs: 0 };
+const REPLACEMENT: Costs = Costs { logins: 4, requests: 12, scripts_kib: 225, programs: 0 };
 /// Until the first member serves. After that, timing decides whether a learner stalls and is restarted. Two of the
 /// logins are the attempts to reach the lost hosts.
-const RECOVERY: Costs = Costs { logins: 5, requests: 65, scripts_kib: 260, programs: 1 };
+const RECOVERY: Costs = Costs { logins: 5, requests: 60, scripts_kib: 220, programs: 1 };
 /// The requests of a plan that go to a host. The others find their answers in these.
 const PROBE_ROUND_TRIPS: usize = 3;
 const DEAD_HOST_TIMEOUTS: usize = 1;

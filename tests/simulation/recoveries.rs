@@ -94,3 +94,17 @@ fn a_lost_host_that_returns_at_the_prompt_is_read() {
     );
     assert!(printed.contains("E0422") && printed.ends_with("exit code 4"), "{printed}");
 }
+
+#[test]
+fn a_recovery_is_not_finished_beside_the_old_cluster() {
+    let printed = last_output(
+        "cluster m1 m2 m3 version=3.6 driver=process\n\
+         off 2\n\
+         off 3\n\
+         file m1 m4 m5 version=3.6\n\
+         recover --at-once --lost m2,m3 --until 4\n\
+         on 2\n\
+         recover --at-once --lost m2,m3",
+    );
+    assert!(printed.contains("E0483") && printed.ends_with("exit code 3"), "{printed}");
+}

@@ -16,7 +16,7 @@ use crate::cluster::member::{MemberId, Name};
 use crate::cluster::observation::{LastApply, Observation};
 use crate::cluster::op::Op;
 use crate::etcd::lock::key_unavailable;
-use crate::evidence::intent::{Intent, Restarted};
+use crate::evidence::intent::{BegunRecovery, Intent, Restarted};
 use crate::evidence::last_change::LastChange;
 use crate::evidence::reviewed_scope::ReviewedScope;
 use crate::plan::caveats::Caveat;
@@ -33,6 +33,8 @@ pub(super) struct RecordState {
     read: Option<LastApply>,
     /// The interrupted changes that this plan continues.
     continued: Vec<ReviewedScope>,
+    /// The interrupted recovery that this plan continues.
+    recovery: Option<BegunRecovery>,
     pub settings: SettingsState,
     /// The unfinished change that an outage interrupted, if this run only brings the quorum back.
     suspended: Option<Intent>,
@@ -85,10 +87,11 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     pub(super) async fn read_intent(&mut self, observation: &Observation) -> Result<(), Finding> {
         let etcd = &*self.etcd;
         let has_hook = self.plan.hooks().program(Hook::AfterStart).is_some();
-        let (out_of_service, installs, earlier, settings, change) = tokio::join!(
+        let (out_of_service, installs, earlier, restore, settings, change) = tokio::join!(
             OptionFuture::from(has_hook.then(|| out_of_service::read(etcd, observation))),
             installs::read(etcd, observation),
             Box::pin(last_apply::intent(etcd, observation)),
+            Box::pin(last_apply::intent_or_restore(etcd, observation)),
             Box::pin(last_apply::settings(etcd, observation)),
             Box::pin(last_apply::change(etcd, observation)),
         );
@@ -123,6 +126,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         let scope = self.plan.scope();
         let begun = earlier.iter().flat_map(|intent| intent.continued_by(&scope));
         self.record.continued = begun.filter(|begun| **begun != scope).cloned().collect();
+        self.record.recovery = restore.and_then(|intent| intent.recovery());
 
         self.inherit_settings(settings.ok(), observation);
         if let Some(earlier) = earlier.as_ref().filter(|earlier| earlier.is_same_change(&own)) {
@@ -274,6 +278,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             reboots: self.auxiliary.reboots.record.clone(),
             ready_api_servers: self.auxiliary.api_servers.were_ready.clone(),
             replace: self.flags.replace.clone(),
+            continued_recovery: self.record.recovery.clone(),
             undo: is_change.then(|| self.plan.file_undo(is_file_unchanged)),
             ..planned
         }

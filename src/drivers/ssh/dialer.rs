@@ -3,8 +3,6 @@
 //! ssh does not say whether a slow login has got a connection. So if a login is late, the host's ssh port is polled. A
 //! host is off while those polls get no answer. Behind a jump host, only ssh's own timeout can tell.
 
-use crate::base::background::with_background;
-use crate::evidence::debug_log;
 use std::collections::BTreeMap;
 use std::future::pending;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -12,8 +10,9 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until};
 
+use crate::base::background::with_background;
 use crate::base::finding::Finding;
 use crate::base::url::Url;
 use crate::drivers::ssh::login::{
@@ -21,6 +20,7 @@ use crate::drivers::ssh::login::{
 };
 use crate::drivers::ssh::shell::RootShell;
 use crate::etcd::SilentPorts;
+use crate::evidence::debug_log;
 
 /// After how long a login is late, if no other has ended to compare it with.
 const LATE_BY_ITSELF: Duration = Duration::from_millis(500);
@@ -28,7 +28,7 @@ const LATE_BY_ITSELF: Duration = Duration::from_millis(500);
 /// How long a host that is given up for lost gets for its login, on top of twice the slowest login to another host.
 const MARGIN: Duration = Duration::from_secs(1);
 
-/// For how long a login that is still unanswered shows that its host is off. The kernel then repeats its attempts to
+/// For how long after its start an unanswered login shows that its host is off. The kernel then repeats its attempts to
 /// connect too rarely.
 const RECENT: Duration = Duration::from_secs(5);
 
@@ -58,9 +58,9 @@ struct Dial {
 }
 
 impl Dialer {
-    /// Starts a login, unless one is under way or has a result that is still of use.
+    /// Starts a login, unless one is under way or has a result.
     pub(super) fn begin(&self, login: &SshLogin, host: &str) {
-        if self.state.borrow().open.get(host).is_some_and(|dial| !dial.is_outdated()) {
+        if self.state.borrow().open.contains_key(host) {
             return;
         }
 
@@ -85,8 +85,7 @@ impl Dialer {
             .map_err(|why| NoRootShell { why, has_answered: false })?;
 
         let contact = loop {
-            self.begin(login, host);
-            self.wait_for_result(host).await;
+            self.wait_for_result(login, host).await;
             let mut result = None;
             self.state.send_modify(|state| result = state.take_result(host));
             // Without a result, another client of this dialer has taken it.
@@ -126,7 +125,7 @@ impl Dialer {
 
         tokio::select! {
             biased;
-            () = self.wait_for_result(host) => return Ok(()),
+            () = self.wait_for_result(login, host) => return Ok(()),
             () = is_off => {}
         }
         let why = does_not_answer(host);
@@ -140,13 +139,12 @@ impl Dialer {
         login: &SshLogin,
         host: &str,
     ) -> Result<(), Finding> {
-        self.begin(login, host);
-        let began = Some(self.began(host)).filter(|began| began.elapsed() < RECENT);
+        self.drop_if_outdated(host, Instant::now()).await;
         let limit = MARGIN + 2 * self.state.borrow().slowest.unwrap_or_default();
         tokio::select! {
             biased;
             checked = self.check_is_on(login, host) => checked,
-            () = sleep_until(began.unwrap_or_else(Instant::now) + limit) => Err(does_not_answer(host)),
+            () = sleep(limit) => Err(does_not_answer(host)),
         }
     }
 
@@ -170,11 +168,34 @@ impl Dialer {
         }
     }
 
-    async fn wait_for_result(&self, host: &str) {
-        debug_log::note(format_args!("waiting for ssh to {host}"));
+    /// Waits until a login has a result that tells of the host as it is now.
+    async fn wait_for_result(&self, login: &SshLogin, host: &str) {
+        let asked = Instant::now();
         let has_ended = |state: &Dials| state.open.get(host).is_none_or(|it| it.result.is_some());
-        // The sender lives as long as this call.
-        let _ = self.state.subscribe().wait_for(has_ended).await;
+        loop {
+            self.begin(login, host);
+            debug_log::note(format_args!("waiting for ssh to {host}"));
+            // The sender lives as long as this call.
+            let _ = self.state.subscribe().wait_for(has_ended).await;
+            if !self.drop_if_outdated(host, asked).await {
+                return;
+            }
+        }
+    }
+
+    /// Forgets a login that has got no answer, if it began so long before `asked` that the host may be back. Returns
+    /// whether it did.
+    async fn drop_if_outdated(&self, host: &str, asked: Instant) -> bool {
+        let is_old = |state: &Dials| {
+            state
+                .open
+                .get(host)
+                .is_some_and(|dial| dial.began + RECENT < asked && dial.is_unanswered())
+        };
+        if !is_old(&self.state.borrow()) || self.is_port_silent(host).await {
+            return false;
+        }
+        self.state.send_if_modified(|state| is_old(state) && state.open.remove(host).is_some())
     }
 
     /// Whether the polls of a host's ssh port get no answer. False if it is not polled.
@@ -201,10 +222,11 @@ impl Dials {
 }
 
 impl Dial {
-    /// Whether the host has not answered, and that was so long ago that it may be back. A login that was rejected is
-    /// never repeated unasked, because tools such as fail2ban count those.
-    fn is_outdated(&self) -> bool {
-        matches!(&self.result, Some(Ok(contact)) if contact.is_unanswered() && contact.age() > MARGIN)
+    /// False for a login that was rejected. It is never repeated unasked, because tools such as fail2ban count those.
+    fn is_unanswered(&self) -> bool {
+        self.result
+            .as_ref()
+            .is_none_or(|result| result.as_ref().is_ok_and(FirstContact::is_unanswered))
     }
 }
 
@@ -235,6 +257,9 @@ async fn dial_host(
         if result.as_ref().is_ok_and(|contact| !contact.is_unanswered()) {
             state.slowest = state.slowest.max(Some(began.elapsed()));
         }
-        state.open.insert(host, Dial { began, result: Some(result) });
+        // A newer login may have replaced this one.
+        if let Some(dial) = state.open.get_mut(&host).filter(|dial| dial.began == began) {
+            dial.result = Some(result);
+        }
     });
 }

@@ -17,7 +17,6 @@ use std::{env, io, mem};
 
 use tempfile::TempDir;
 use tokio::process::Command;
-use tokio::time::Instant;
 
 use crate::base::finding::{Code, Finding};
 use crate::base::url::Url;
@@ -82,7 +81,6 @@ pub(super) struct FirstContact {
     to: SshDestination,
     shell: RootShell,
     greeting: Result<LoginGreeting, ShellFailure>,
-    at: Instant,
 }
 
 /// Why a login gave no root shell.
@@ -247,7 +245,7 @@ impl SshDestination {
     pub(super) async fn dial(self) -> Result<FirstContact, Finding> {
         let mut shell = self.spawn("-n")?;
         let greeting = shell.greeting(self.limit()).await;
-        Ok(FirstContact { to: self, shell, greeting, at: Instant::now() })
+        Ok(FirstContact { to: self, shell, greeting })
     }
 
     /// The address of sshd, unless a jump host or a proxy makes the connection.
@@ -289,10 +287,6 @@ impl FirstContact {
     /// Whether the login has failed without any sign of the host. One that a jump host has rejected does not count.
     pub(super) fn is_unanswered(&self) -> bool {
         self.greeting.as_ref().is_err_and(|why| !has_answered(why, &self.to) && !is_rejected(why))
-    }
-
-    pub(super) fn age(&self) -> Duration {
-        self.at.elapsed()
     }
 }
 

@@ -58,6 +58,19 @@ pub(super) fn accept_unrelated_ports(draft: &mut PlanDraft, roster: &Roster<'_>)
     warnings
 }
 
+/// The refusal for a member that came back after the recovered cluster had begun to serve.
+pub(crate) fn runs_beside_the_recovered(member: &LiveMember, url: &Url) -> Finding {
+    let host = url.host();
+    let stop = HintTask::StopForeignEtcd
+        .say(format!("stop etcd on `{host}`, and keep it from starting again"))
+        .about([host]);
+    Code::MemberNotLost
+        .refusal(format!("`{member}` is not lost: the old cluster answers at `{url}`"))
+        .detail("it may accept writes that the recovered cluster will never have")
+        .help(stop)
+        .help(HintTask::Repeat.say("run this again").next())
+}
+
 fn is_on_its_host(name: &Name, RemainingEtcd { host, runs, starter }: &RemainingEtcd) -> Finding {
     let state = if *runs { "still runs" } else { "is enabled" };
     let risk = if *runs { "it" } else { "after a boot, it" };

@@ -6,12 +6,11 @@
 
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintPremise, HintSubcommand, HintTask};
-use crate::cluster::action::Action;
 use crate::cluster::member::{MemberId, Role};
 use crate::cluster::observation::Observation;
-use crate::cluster::op::{Op, Origin};
-use crate::cluster::survey::{Backup, DiskState, Survey};
-use crate::evidence::intent::Intent;
+use crate::cluster::op::Op;
+use crate::cluster::survey::{DiskState, Survey};
+use crate::evidence::intent::{BegunRecovery, Intent};
 use crate::evidence::remains::RecoveryEvidence;
 use crate::plan::Plan;
 use crate::plan::diff::{Change, ChangeKind};
@@ -24,8 +23,8 @@ pub(crate) struct RecoveredCluster {
     pub file: TopologyFile,
     /// A warning for each of those entries.
     left_out: Vec<Finding>,
-    /// Whether the cluster has recorded that a recovery created it, and has not finished.
-    pub is_unfinished: bool,
+    /// The unfinished recovery that the cluster has on record.
+    pub begun: Option<BegunRecovery>,
 }
 
 impl RecoveredCluster {
@@ -37,23 +36,21 @@ impl RecoveredCluster {
         live: &Observation,
         intent: Option<&Intent>,
     ) -> Option<Self> {
-        let mut ops = intent.iter().flat_map(|intent| &intent.steps).map(Action::op);
-        let restore = ops.find(|op| op.replaces_cluster());
-        let has_restored = |backup: &Backup| {
-            matches!(restore, Some(Op::Restore { from: Origin::Backup { sha256, .. }, .. })
-                if *sha256 == backup.sha256)
-        };
-        if !remains.survey.backup.as_ref().is_none_or(has_restored) {
+        let begun = intent.and_then(Intent::recovery);
+        let restored = begun.as_ref().and_then(|begun| begun.backup.as_ref());
+        if remains.survey.backup.as_ref().is_some_and(|backup| Some(&backup.sha256) != restored) {
             return None;
         }
 
         let mut file = file.clone();
-        if let Some(lost) = intent.filter(|_| restore.is_some()).map(|intent| &intent.base) {
-            if file.cluster.id == Some(lost.cluster_id) {
+        if let Some(begun) = &begun {
+            if file.cluster.id == Some(begun.old_cluster) {
                 file.cluster.id = Some(live.cluster_id);
             }
             for entry in &mut file.members {
-                entry.id.take_if(|id| lost.member(*id).is_some() && live.member(*id).is_none());
+                entry.id.take_if(|id| {
+                    begun.old_members.iter().any(|old| old.id == *id) && live.member(*id).is_none()
+                });
             }
         }
 
@@ -62,18 +59,18 @@ impl RecoveredCluster {
         };
         let left_out = leave_out(&mut file, &remains.hosts, is_member);
         let left_out = left_out.into_iter().map(|(_, warning)| warning).collect();
-        Some(Self { file, left_out, is_unfinished: restore.is_some() })
+        Some(Self { file, left_out, begun })
     }
 
     /// Takes the ordinary plan for [`Self::file`], and refuses it if it does more than finish a recovery.
     pub(crate) fn restrict(&self, plan: Plan) -> Plan {
         let is_voter = |change: &Change| plan.live(change).is_some_and(|it| it.role == Role::Voter);
         let adds_members = plan.has_step(|op| matches!(op, Op::AddLearner { .. } | Op::Promote));
-        let is_finishing = adds_members || self.is_unfinished;
+        let is_finishing = adds_members || self.begun.is_some();
         // The corrected file may have other settings for the members that run, or another host for a learner.
         let is_foreign = |change: &&Change| match change.kind {
             ChangeKind::Keep | ChangeKind::Add => false,
-            ChangeKind::Restart => !self.is_unfinished,
+            ChangeKind::Restart => self.begun.is_none(),
             _ => !is_finishing || is_voter(change),
         };
         let foreign = plan.changes.iter().filter(is_foreign);
