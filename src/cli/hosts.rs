@@ -1,9 +1,6 @@
 //! `--hosts`: reads the hosts over ssh, whichever driver the file names. The exception is the `process` driver, whose
 //! members run on this machine.
 
-use crate::drivers::Dialer;
-use crate::evidence::hosts::ProbeScope;
-use crate::gather::look::while_logging_in;
 use std::collections::BTreeSet;
 use std::env;
 use std::path::{Path, absolute};
@@ -19,11 +16,14 @@ use crate::cli::file::{self, LoadedTopology};
 use crate::cluster::member::Name;
 use crate::cluster::observation::Observation;
 use crate::diagnosis::outage::{HostEvidence, HostVerdict, RemedyPlanInput};
+use crate::drivers::Dialer;
 use crate::drivers::{DiscoveredRoute, Machines};
 use crate::etcd::Cluster;
+use crate::evidence::hosts::ProbeScope;
 use crate::evidence::hosts::{MemberSite, MemberSites, RejectedClient, StoredCluster};
 use crate::evidence::recording::{Evidence, Recording};
 use crate::evidence::settings_record::{SettingsBase, SettingsRecord};
+use crate::gather::look::while_logging_in;
 use crate::plan::start_settings::with_reverts;
 use crate::report::adopt::{self, ReachedHosts};
 use crate::topology::{Connect, Driver, DriverKind, Host, MemberSpec, Ssh, Topology, TopologyFile};

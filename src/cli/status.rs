@@ -239,7 +239,7 @@ async fn watch(
     let mut last = String::new();
 
     while Console::has_reader() {
-        let status = match examine(cluster, topology, false).await {
+        let status = match Box::pin(examine(cluster, topology, false)).await {
             Ok(status) => Ok(examination::without_hosts(status, wanted, cluster).await),
             Err(why) => Err(overrides.explain(unfinished::explain(why, wanted))),
         };

@@ -112,7 +112,7 @@ impl Machines {
         let live = Observation { members, ..Observation::default() };
         for target in ProbeTarget::all(&ssh.topology, &live) {
             if target.member.is_some() {
-                ssh.client.log_in_ahead(&target.host);
+                ssh.client.log_in_ahead_to_member(&target.host);
             }
         }
     }

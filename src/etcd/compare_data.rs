@@ -149,7 +149,9 @@ impl Cluster {
 
         let is_enough = replicas.iter().all(|it| !it.samples.is_empty()) && are_level(replicas);
         if !is_enough {
-            replicas.iter_mut().for_each(|replica| replica.samples.clear());
+            for replica in replicas.iter_mut() {
+                replica.samples.clear();
+            }
         }
         is_enough
     }

@@ -5,11 +5,10 @@ mod http;
 mod pages;
 mod settings;
 
-use crate::base::background::with_background;
-use futures_util::FutureExt as _;
 use std::time::Duration;
 
 use etcd_client::{Client, Error};
+use futures_util::FutureExt as _;
 use futures_util::future::{join, join_all, join4};
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 use tonic::Code;
@@ -19,6 +18,7 @@ use super::connect::PageEncoding;
 use super::login::is_auth_error;
 use super::network::PortState;
 use super::{Cluster, error_message, timeouts};
+use crate::base::background::with_background;
 use crate::base::url::Url;
 use crate::cluster::member::{Health, Role};
 use crate::cluster::observation::{LiveMember, Observation};

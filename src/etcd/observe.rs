@@ -236,7 +236,8 @@ impl Cluster {
             };
             (endpoint.clone(), answer)
         });
-        let (mut open, mut answers) = (FuturesUnordered::from_iter(questions), BTreeMap::new());
+        let mut open: FuturesUnordered<_> = questions.collect();
+        let mut answers = BTreeMap::new();
 
         while !answers.values().any(Result::is_ok)
             && let Some((endpoint, answer)) = open.next().await

@@ -1,6 +1,5 @@
 //! Plans for a live cluster: fetches the evidence that `planner/plan_or_fetch.rs` asks for, until there is a plan.
 
-use crate::host_checks::tls_files;
 use std::time::Duration;
 
 use crate::backend::{Etcd, HostOperations};
@@ -16,6 +15,7 @@ use crate::gather::look::{is_no_answer, while_logging_in};
 use crate::gather::outage::{self, PlanResult};
 use crate::gather::remains::survey;
 use crate::gather::{self, TopologyWithHosts, lost_members};
+use crate::host_checks::tls_files;
 use crate::host_checks::verdict::HostCheck;
 use crate::plan::Plan;
 use crate::planner::plan_or_fetch::{

@@ -84,7 +84,7 @@ fn words(event: &str) -> Vec<&str> {
 }
 
 fn probes_sent(log: &str, host: usize) -> usize {
-    let address = bed::address(host).to_string();
+    let address = bed::address(host);
     let is_probe = |event: &str| matches!(words(event)[..], ["sending", to, _, "bytes", "to", "probe"] if to == address);
     let sent = events(log).filter(|event| is_probe(event)).count();
     assert!(sent > 0, "the log has changed its wording");

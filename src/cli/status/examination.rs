@@ -1,5 +1,7 @@
 //! Reads one cluster for `status`: its members, and with `--hosts` their hosts.
 
+use std::sync::Arc;
+
 use crate::base::finding::{Code, Finding, Severity};
 use crate::cli::args::{StatusArgs, StatusFormat};
 use crate::cli::connection::Overrides;
@@ -14,7 +16,6 @@ use crate::evidence::hosts::{HostFacts, MemberSites};
 use crate::evidence::recording::Evidence;
 use crate::gather::status::examine;
 use crate::report::{ClusterStatus, HostStatus};
-use std::sync::Arc;
 
 /// What `status` has found out about a cluster.
 pub(super) enum ExaminedCluster {

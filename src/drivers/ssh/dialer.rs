@@ -60,13 +60,24 @@ struct Dial {
 impl Dialer {
     /// Starts a login, unless one is under way or has a result.
     pub(super) fn begin(&self, login: &SshLogin, host: &str) {
+        self.start(login, host, false);
+    }
+
+    /// Like [`begin`](Self::begin), for a host that the member list has just named. If others have answered by now, as
+    /// when etcd is reached over ssh, this login is late from its start. Its port then times out together with etcd's.
+    pub(super) fn begin_for_member(&self, login: &SshLogin, host: &str) {
+        let is_late = self.state.borrow().slowest.is_some();
+        self.start(login, host, is_late);
+    }
+
+    fn start(&self, login: &SshLogin, host: &str, is_late: bool) {
         if self.state.borrow().open.contains_key(host) {
             return;
         }
 
         let dial = Dial { began: Instant::now(), result: None };
         let (state, ports) = (self.state.clone(), Arc::clone(&self.ports));
-        let task = dial_host(login.clone(), host.to_owned(), dial.began, state, ports);
+        let task = dial_host(login.clone(), host.to_owned(), dial.began, is_late, state, ports);
         self.state.send_modify(|state| drop(state.open.insert(host.to_owned(), dial)));
 
         let mut tasks = self.tasks.lock().unwrap_or_else(PoisonError::into_inner);
@@ -235,6 +246,7 @@ async fn dial_host(
     login: SshLogin,
     host: String,
     began: Instant,
+    is_late: bool,
     state: watch::Sender<Dials>,
     ports: Arc<SilentPorts>,
 ) {
@@ -244,9 +256,14 @@ async fn dial_host(
         state.send_modify(|state| drop(state.ports.insert(host.clone(), port.clone())));
 
         let poll_if_late = async {
-            let slowest =
-                state.subscribe().wait_for(|it| it.slowest.is_some()).await.map(|it| it.slowest);
-            sleep_until(began + late_after(slowest.ok().flatten().unwrap_or_default())).await;
+            if !is_late {
+                let slowest = state
+                    .subscribe()
+                    .wait_for(|it| it.slowest.is_some())
+                    .await
+                    .map(|it| it.slowest);
+                sleep_until(began + late_after(slowest.ok().flatten().unwrap_or_default())).await;
+            }
             ports.watch(&port);
         };
         with_background(poll_if_late, to.dial()).await

@@ -2,7 +2,6 @@
 
 mod discovery;
 
-use crate::etcd_config::SettingValues;
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
@@ -18,6 +17,7 @@ use crate::drivers::ssh::probe::{CredentialProbe, EtcdOnHost, kubeadm_certificat
 use crate::drivers::ssh::script_runner::SshClient;
 use crate::drivers::ssh::tunnels::SshTunnels;
 use crate::etcd::{Cluster, CredentialSource, PemFiles, Settings, Tunnels, no_tunnel};
+use crate::etcd_config::SettingValues;
 use crate::evidence::hosts::variables;
 use crate::plan::start_settings::tls_defaults;
 use crate::topology::{Hook, Topology};
@@ -140,7 +140,8 @@ impl SshGateway {
         }
 
         let mut tried = BTreeSet::new();
-        let urls = Vec::from_iter(all.iter().filter(|url| tried.insert(self.tunnels.host_of(url))));
+        let urls: Vec<_> =
+            all.iter().filter(|url| tried.insert(self.tunnels.host_of(url))).collect();
         let search = async |url: &Url| {
             let (root, host) = (self.root_shell(url).await?, self.tunnels.host_of(url));
             // An only host is worth ssh's whole timeout.

@@ -104,7 +104,7 @@ impl SshLogin {
 
     /// Turns a first contact into a root shell. Logs in again with a password if sudo needs one.
     pub(super) async fn finish(&self, contact: FirstContact) -> Result<RootShell, NoRootShell> {
-        let FirstContact { to, shell, greeting, .. } = contact;
+        let FirstContact { to, shell, greeting } = contact;
         let shell = match greeting {
             Ok(LoginGreeting::Ready) => shell,
             Err(broken) if !needs_password(&broken) => {

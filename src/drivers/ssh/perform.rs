@@ -1,6 +1,5 @@
 //! Performs a job over ssh: probes the host again, and sends a script.
 
-use crate::etcd_config::SettingName;
 use std::time::Duration;
 
 use futures_util::future::{Either, select};
@@ -13,6 +12,7 @@ use crate::drivers::script::{Script, ScriptInputs};
 use crate::drivers::ssh::SshDriver;
 use crate::drivers::ssh::probe::ProbedHost;
 use crate::drivers::verify_start;
+use crate::etcd_config::SettingName;
 use crate::evidence::hosts::{DataState, HostFacts, SettingChange};
 use crate::plan::job::Job;
 use crate::plan::start_settings::{CLUSTER_STATE, StartSettings};

@@ -69,6 +69,13 @@ impl SshClient {
         }
     }
 
+    /// Like [`log_in_ahead`](Self::log_in_ahead), for a host that the member list has just named.
+    pub(super) fn log_in_ahead_to_member(&self, host: &str) {
+        if !self.is_connected(host) {
+            self.dialer.begin_for_member(&self.login, host);
+        }
+    }
+
     /// Fails as soon as a host is seen to be off, without waiting for ssh's timeout.
     pub(super) async fn check_is_on(&self, host: &str) -> Result<(), Finding> {
         if self.is_connected(host) {

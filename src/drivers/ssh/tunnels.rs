@@ -208,7 +208,7 @@ impl SshTunnels {
             Some((host, stream.ok()?))
         });
 
-        let mut attempts = FuturesOrdered::from_iter(attempts);
+        let mut attempts: FuturesOrdered<_> = attempts.collect();
         while let Some(attempt) = attempts.next().await {
             if attempt.is_some() {
                 return attempt;

@@ -1,6 +1,5 @@
 //! What etcd needs from its host in order to start: a binary, disk space, files, ports and a network.
 
-use crate::cluster::member::Name;
 use std::collections::{BTreeMap, BTreeSet};
 
 use schemars::JsonSchema;
@@ -10,6 +9,7 @@ use crate::base::finding::{Code, Finding};
 use crate::base::json::is_default;
 use crate::base::text::Text;
 use crate::base::version::Version;
+use crate::cluster::member::Name;
 use crate::etcd_config::{SettingName, SettingValues};
 use crate::evidence::hosts::Certificate;
 use crate::evidence::hosts::disks::FileSystem;

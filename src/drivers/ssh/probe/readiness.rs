@@ -169,8 +169,7 @@ impl HostInventory<'_> {
         let version = answer(ReadinessQuestion::Version);
         let tried_image = facts.supervisor.container().and(values.get(&SettingName::IMAGE));
         let file_systems = disks::file_systems(answer(FileSystems));
-        let image_of_pod =
-            if tried_image.is_some() { None } else { values.get(&SettingName::IMAGE) };
+        let image_of_pod = values.get(&SettingName::IMAGE).filter(|_| tried_image.is_none());
 
         facts.readiness = HostReadiness {
             time: self.time,
@@ -185,12 +184,7 @@ impl HostInventory<'_> {
             helper_architecture: answer(Architecture).0.lines().next().map(str::to_owned),
             lacks_etcdutl: answer(Restorer).get("missing").is_some(),
             tools: of_tools.map(|_| tools(answer(Tools))),
-            dependents: answer(Dependents)
-                .0
-                .lines()
-                .filter(|unit| !unit.ends_with(".target"))
-                .map(str::to_owned)
-                .collect(),
+            dependents: dependents(answer(Dependents)),
             has_made_up_user: account.get("made-up").is_some(),
             links: answer(Links).records("path").iter().filter_map(link).collect(),
             lacks_account: account.get("missing").is_some(),
@@ -519,6 +513,11 @@ fn file(answer: &ProbeAnswer, account: &ProbeAnswer) -> Option<FileState> {
 /// does.
 fn destination(own: Option<&Installation>, peer: &str) -> String {
     own.and_then(|own| own.contained()?.spec.destination(peer)).unwrap_or_else(|| peer.to_owned())
+}
+
+/// The units that depend on etcd's, without targets.
+fn dependents(answer: &ProbeAnswer) -> Vec<String> {
+    answer.0.lines().filter(|unit| !unit.ends_with(".target")).map(str::to_owned).collect()
 }
 
 /// Parses the result of the connection attempt to each peer.
