@@ -110,8 +110,7 @@ fn a_member_whose_etcd_does_not_start_is_left_out() {
     let advice = told.split_once("without that member: etcdplan ");
     let advice = advice.and_then(|(_, advice)| advice.lines().next()).expect(&told);
     assert!(advice.contains("--lost m2"), "{told}");
-    stage.run(advice, 0);
-    stage.run("apply recovery.json --yes", 0);
+    stage.run(&format!("{advice} --yes --confirm-lost m2"), 0);
 }
 
 #[test]
