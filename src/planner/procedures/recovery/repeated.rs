@@ -83,13 +83,26 @@ impl RecoveredCluster {
             Code::RecoveryNotNeeded
                 .warning("the cluster has a quorum, so this plan only applies the file")
         } else {
-            Code::MayHaveQuorum
-                .refusal("the cluster has a quorum, so there is nothing to recover")
-                .details(foreign)
-                .help(Hint::new("use an ordinary plan").run(HintSubcommand::Plan).unchecked())
+            nothing_to_recover(foreign)
         };
         self.left_out.iter().cloned().chain([verdict]).fold(plan, Plan::with_finding)
     }
+}
+
+/// Replaces the refusals of an ordinary plan whose hints name flags that do not go with those of a recovery.
+pub(crate) fn check_hints_apply(plan: &Plan) -> Result<(), Finding> {
+    let needs_flags = [Code::DowngradeNotAllowed, Code::OutageNotAllowed];
+    if plan.findings.iter().any(|finding| finding.is_any_of(&needs_flags)) {
+        return Err(nothing_to_recover(Vec::new()));
+    }
+    Ok(())
+}
+
+fn nothing_to_recover(details: Vec<String>) -> Finding {
+    Code::MayHaveQuorum
+        .refusal("the cluster has a quorum, so there is nothing to recover")
+        .details(details)
+        .help(Hint::new("use an ordinary plan").run(HintSubcommand::Plan).unchecked())
 }
 
 /// Refuses to restore a backup over a cluster that has none of its members. A restore gives every member a new id, so
