@@ -14,24 +14,24 @@ host:
   dataDir: /var/lib/etcd
 members:
   - name: infra0
-    peerURLs: [http://10.0.4.11:2380]
-    clientURLs: [http://10.0.4.11:2379]
+    peerURLs: [http://192.0.2.11:2380]
+    clientURLs: [http://192.0.2.11:2379]
     zone: eu-1a
   - name: infra1
-    peerURLs: [http://10.0.4.12:2380]
-    clientURLs: [http://10.0.4.12:2379]
+    peerURLs: [http://192.0.2.12:2380]
+    clientURLs: [http://192.0.2.12:2379]
     zone: eu-1b
   - name: infra2
-    peerURLs: [http://10.0.4.13:2380]
-    clientURLs: [http://10.0.4.13:2379]
+    peerURLs: [http://192.0.2.13:2380]
+    clientURLs: [http://192.0.2.13:2379]
     zone: eu-1c
   - name: infra3
-    peerURLs: [http://10.0.4.14:2380]
-    clientURLs: [http://10.0.4.14:2379]
+    peerURLs: [http://192.0.2.14:2380]
+    clientURLs: [http://192.0.2.14:2379]
     zone: eu-1a
   - name: infra4
-    peerURLs: [http://10.0.4.15:2380]
-    clientURLs: [http://10.0.4.15:2379]
+    peerURLs: [http://192.0.2.15:2380]
+    clientURLs: [http://192.0.2.15:2379]
     zone: eu-1b
 policy:
   zoneSpread: require

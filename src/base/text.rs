@@ -102,7 +102,7 @@ impl Text {
     }
 }
 
-/// Redacts a possible password in a URL or word: `root:secret@10.0.4.11` becomes `***@10.0.4.11`.
+/// Redacts a possible password in a URL or word: `root:secret@192.0.2.11` becomes `***@192.0.2.11`.
 pub(crate) fn without_userinfo(url: &str) -> Cow<'_, str> {
     match url.rsplit_once('@') {
         Some((user, host)) if user.contains(':') => {

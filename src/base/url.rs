@@ -24,7 +24,7 @@ pub(crate) use set::UrlSet;
 
 const USER: &str = "the user belongs in `--user` or `connect.user`";
 
-/// One URL of a member: `http://10.0.4.11:2380`.
+/// One URL of a member: `http://192.0.2.11:2380`.
 ///
 /// Two URLs are equal if they name the same address: `http://Infra0:2380/` and `http://infra0:2380`.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]

@@ -207,7 +207,7 @@ impl ConnectionFlags {
         let endpoints: Urls = self.endpoints.iter().map(|url| endpoint(url, has_tls)).collect();
         if let Some((_, problem)) = endpoints.problems().next() {
             let finding = Code::Usage.error(format!("invalid endpoint{problem}"));
-            return Err(finding.help("write it as `https://10.0.4.11:2379`"));
+            return Err(finding.help("write it as `https://192.0.2.11:2379`"));
         }
 
         let name = |user: &String| user.split(':').next().unwrap_or_default().to_owned();

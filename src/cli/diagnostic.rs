@@ -3,7 +3,7 @@
 //! ```text
 //! Error: unknown field `peerUrls` [E0102]
 //!    ╭─[prod.yaml:6:5]
-//!  6 │     peerUrls: [http://10.0.4.11:2380]
+//!  6 │     peerUrls: [http://192.0.2.11:2380]
 //!    ·     ────────
 //!    ╰────
 //!   help: did you mean `peerURLs`?

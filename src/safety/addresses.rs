@@ -23,7 +23,7 @@ fn new_peer_urls<'a>(case: &RuleContext<'a>) -> Option<&'a Urls> {
 /// list puts every other member into a crash loop (etcd issue 9173).
 pub(super) fn peer_urls_are_valid(case: &RuleContext<'_>) -> Option<Finding> {
     let problem = new_peer_urls(case)?.as_peer_urls().err()?;
-    let help = "write scheme, host and port: `http://10.0.4.11:2380`";
+    let help = "write scheme, host and port: `http://192.0.2.11:2380`";
     Some(Code::InvalidPeerUrl.refusal(problem).detail(case.action.doing()).help(help))
 }
 

@@ -146,7 +146,7 @@ fn report_and_add_field(
 
     let help = match name {
         "members" => "list the members, each with `name` and `address`".to_owned(),
-        _ if lacks_urls => "add `address: 10.0.4.11`, or both `peerURLs` and `clientURLs`".into(),
+        _ if lacks_urls => "add `address: 192.0.2.11`, or both `peerURLs` and `clientURLs`".into(),
         _ if is_url => format!("add `{name}: {}`, or `address`", example(name, scheme)),
         _ => format!("add `{name}: {}`", example(name, scheme)),
     };
@@ -244,7 +244,7 @@ fn plain(expected: &str) -> &str {
 /// Returns an example value for a required field.
 fn example(field: &str, scheme: &str) -> String {
     if let Some((_, port)) = short_forms::URLS.iter().find(|(name, _)| *name == field) {
-        return format!("[{scheme}://10.0.4.11:{port}]");
+        return format!("[{scheme}://192.0.2.11:{port}]");
     }
 
     let value = match field {

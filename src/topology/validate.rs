@@ -202,7 +202,7 @@ fn urls(at: &str, urls: &Urls, sockets: UnixSocketPolicy, out: &mut TopologyFind
             && urls.get(index).is_some_and(Url::is_socket)
     };
     for (index, problem) in urls.problems().filter(|(index, _)| !is_socket(*index)) {
-        let help = "write scheme, host and port: http://10.0.4.11:2380";
+        let help = "write scheme, host and port: http://192.0.2.11:2380";
         let at = format!("{at}/{index}");
         out.report(Code::InvalidUrl, [&at], format!("invalid URL{problem}"), help);
         out.refuse(&at);
@@ -212,7 +212,7 @@ fn urls(at: &str, urls: &Urls, sockets: UnixSocketPolicy, out: &mut TopologyFind
 /// Checks that a list of advertised URLs is not empty, is valid, and has no wildcard address.
 fn advertised(at: &str, list: &Urls, sockets: UnixSocketPolicy, out: &mut TopologyFindings) {
     if list.is_empty() {
-        let help = "write at least one URL: [http://10.0.4.11:2380]";
+        let help = "write at least one URL: [http://192.0.2.11:2380]";
         out.report(Code::EmptyUrlList, [at], "empty list", help);
     }
     urls(at, list, sockets, out);

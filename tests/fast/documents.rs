@@ -69,7 +69,7 @@ fn what_people_approve_follows_from_the_steps() {
     });
     let told = text(&report_of_plan(&plan.unwrap()), Depth::Normal);
     let told = anstream::adapter::strip_str(&told).to_string();
-    assert!(told.contains("\n  - infra1  http://10.0.4.12:2380  leader\n"), "{told}");
+    assert!(told.contains("\n  - infra1  http://192.0.2.12:2380  leader\n"), "{told}");
     assert!(told.contains("\nPlan: 1 to add, 0 to change, 1 to destroy.\n"), "{told}");
 }
 
@@ -92,7 +92,7 @@ fn a_plan_that_says_what_it_does_not_do_is_refused() {
     assert_eq!(tampered(remove_first).code, "E0413");
     let text = json::write(&example("replace", "healthy"));
     for (from, to, code) in [
-        ("10.0.4.14", "10.0.4.41", "E0413"),
+        ("192.0.2.14", "192.0.2.41", "E0413"),
         ("\"promote\"", "\"explode\"", "E0411"),
         ("\"formatVersion\": \"2\"", "\"formatVersion\": \"3\"", "E0411"),
         (r#""destroy": 1"#, r#""destroy": 0"#, "E0413"),
@@ -165,8 +165,8 @@ fn a_journal_that_others_can_write_is_not_read() {
 fn a_plan_names_the_endpoints_that_come_and_leave() {
     let plan = example("replace", "healthy");
     let (come, leave) = plan.endpoints();
-    assert_eq!(come, Urls::observed(&["http://10.0.4.14:2379"]));
-    assert_eq!(leave, Urls::observed(&["http://10.0.4.12:2379"]));
+    assert_eq!(come, Urls::observed(&["http://192.0.2.14:2379"]));
+    assert_eq!(leave, Urls::observed(&["http://192.0.2.12:2379"]));
     assert!(format!("{:?}", report_of_plan(&plan)).contains("--until 4"));
 }
 

@@ -14,7 +14,7 @@ const ASKED: &str = "host:
 
 /// A folder with `prod.yaml`, and `live.json` whose members have a quota of 2 GiB. Nothing listens there.
 fn desk(more: &str) -> TempDir {
-    let example = |name| fs::read_to_string(name).unwrap().replace("10.0.4.", "127.251.5.");
+    let example = |name| fs::read_to_string(name).unwrap().replace("192.0.2.", "127.251.5.");
     let mut live: serde_json::Value =
         serde_json::from_str(&example("examples/live/healthy.json")).unwrap();
     for member in live["members"].as_array_mut().unwrap() {

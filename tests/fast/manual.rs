@@ -114,7 +114,7 @@ fn commands_are_right_usage() {
         let prose = prose.filter(|code| code.matches(' ').count() > 1);
         for command in blocks.chain(prose).filter(|text| text.starts_with("etcdplan ")) {
             // Keep away from the developer's real machines and data.
-            let command = command.replace("10.0.4.11:2379", "127.0.0.1:1").replace("/var/", "");
+            let command = command.replace("192.0.2.11:2379", "127.0.0.1:1").replace("/var/", "");
             let command = command.replace("10.77.0.11:2379", "127.0.0.1:1");
             let told = run(&command, TempDir::new().unwrap().path(), "");
             assert!(!told.contains("[E0001]"), "{}: {command}\n{told}", page.display());

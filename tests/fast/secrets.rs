@@ -16,7 +16,7 @@ impl Desk {
     pub(crate) fn new() -> Self {
         let desk = Self(tempfile::tempdir().unwrap());
         let live = fs::read_to_string("examples/live/healthy.json").unwrap();
-        fs::write(desk.0.path().join("live.json"), live.replace("10.0.4.", "127.251.6.")).unwrap();
+        fs::write(desk.0.path().join("live.json"), live.replace("192.0.2.", "127.251.6.")).unwrap();
         desk.run("etcdplan adopt --live live.json --name prod -o adopted.yaml");
         desk
     }

@@ -132,10 +132,10 @@ fn failures_behind_haproxy(program: &Program, has_hooks: bool) -> Failures {
     let socket = folder.join("admin.sock").display().to_string();
     let mut config = include_str!("../../examples/hooks/haproxy.cfg")
         .replace("/run/haproxy/admin.sock", &socket);
-    config = config.replace("10.0.4.10", &address(9));
+    config = config.replace("192.0.2.10", &address(9));
     for n in 0..3 {
         config = config.replace(
-            &format!("infra{n} 10.0.4.1{}", n + 1),
+            &format!("infra{n} 192.0.2.1{}", n + 1),
             &format!("m{} {}", n + 2, address(n + 2)),
         );
     }

@@ -185,7 +185,7 @@ fn an_unfinished_apply_is_continued_by_pasting_its_help() {
 fn deleted_keys_come_back_from_the_history_and_from_a_backup() {
     let page = |word| blocks("tasks/restore", word).concat();
     let prepare = r#"
-        export ETCDCTL_ENDPOINTS=https://10.0.4.11:2379
+        export ETCDCTL_ENDPOINTS=https://192.0.2.11:2379
         keys() { etcdctl get --prefix /app/ -w json | jq -c '[.kvs[] | [.key, .value]]'; }
         compact() { etcdctl compact "$(etcdctl put other 1 -w json | jq .header.revision)"; }
         printf 'a\0\377\n\n' | etcdctl put '/app/two words'
@@ -228,7 +228,7 @@ fn deleted_keys_come_back_from_the_history_and_from_a_backup() {
 fn a_namespace_comes_back_as_before_its_deletion_began() {
     let script = r"
         etcdplan sandbox up --members 1
-        export ETCDCTL_ENDPOINTS=https://10.0.4.11:2379
+        export ETCDCTL_ENDPOINTS=https://192.0.2.11:2379
         printf 'k8s\0\377\n\6Active' | etcdctl put /registry/namespaces/shop
         printf 'k8s\0\377 f:ownerReferences' | etcdctl put /registry/pods/shop/adopted
         for key in services/specs/shop/a a.io/carts/shop/a pods/shop2/a pods/b/shop a.io/shop/a; do
@@ -267,7 +267,7 @@ fn run(program: &Program, script: &[&str]) -> String {
     let script = script
         .join("\n")
         .replace("sandbox up", &format!("sandbox up --first-address {first}"))
-        .replace("https://10.0.4.11", &format!("http://{first}"))
+        .replace("https://192.0.2.11", &format!("http://{first}"))
         // A sandbox has neither TLS nor ssh.
         .replace(
             "--cacert ca.crt --cert client.crt --key client.key --hosts --ssh-user ops",

@@ -108,7 +108,7 @@ fn give_clients(pki: &Pki, ca: &str, certificate: &str) {
 /// The code blocks of a section, with the names and addresses of the bed.
 fn blocks(heading: &str) -> Vec<String> {
     let section = PAGE.split("\n## ").find(|it| it.starts_with(heading)).unwrap();
-    let mut text = section.replace("10.0.4.", "10.77.0.").replace("prod-eu.yaml", TOPOLOGY);
+    let mut text = section.replace("192.0.2.", "10.77.0.").replace("prod-eu.yaml", TOPOLOGY);
     for host in 1..=3 {
         text = text.replace(&format!("infra{}", host - 1), &format!("h{host}"));
     }

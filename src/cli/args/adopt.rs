@@ -12,8 +12,8 @@ use crate::cli::connection::ConnectionFlags;
 #[command(after_help = cstr!("\
 <bold,green>Examples:</>
   etcdplan adopt --from-host cp1 --name prod -o prod.yaml
-  etcdplan adopt --endpoints https://10.0.4.11:2379 --name prod > prod.yaml
-  etcdplan adopt --endpoints https://10.0.4.11:2379 --hosts --ssh-user ops -o prod.yaml"))]
+  etcdplan adopt --endpoints https://192.0.2.11:2379 --name prod > prod.yaml
+  etcdplan adopt --endpoints https://192.0.2.11:2379 --hosts --ssh-user ops -o prod.yaml"))]
 pub(in crate::cli) struct AdoptArgs {
     /// Cluster name. Default: the name that an earlier apply recorded
     #[arg(long)]

@@ -2,4 +2,4 @@ apiVersion: etcdplan/v1
 cluster: { name: prod-eu }
 members:
   - name: "infra0
-    peerURLs: [http://10.0.4.11:2380]
+    peerURLs: [http://192.0.2.11:2380]

@@ -4,4 +4,4 @@ connect:
   via: tunnel
   credential: host
 members:
-  - { name: infra0, peerURLs: [https://10.0.4.11:2380], clientURLs: [https://10.0.4.11:2379] }
+  - { name: infra0, peerURLs: [https://192.0.2.11:2380], clientURLs: [https://192.0.2.11:2379] }

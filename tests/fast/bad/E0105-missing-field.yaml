@@ -3,4 +3,4 @@ cluster: {}
 driver: { exec: { start: [./start.sh] } }
 members:
   - name: infra0
-    peerURLs: [http://10.0.4.11:2380]
+    peerURLs: [http://192.0.2.11:2380]

@@ -3,9 +3,9 @@ cluster: { name: prod-eu }
 members:
   - &first
     name: infra0
-    peerURLs: [http://10.0.4.11:2380]
-    clientURLs: [http://10.0.4.11:2379]
+    peerURLs: [http://192.0.2.11:2380]
+    clientURLs: [http://192.0.2.11:2379]
   - <<: *first
     name: infra1
-    peerURLs: [http://10.0.4.12:2380]
-    clientURLs: [http://10.0.4.12:2379]
+    peerURLs: [http://192.0.2.12:2380]
+    clientURLs: [http://192.0.2.12:2379]

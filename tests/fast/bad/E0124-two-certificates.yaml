@@ -5,4 +5,4 @@ connect:
   certFile: client.crt
   keyFile: client.key
 members:
-  - { name: infra0, peerURLs: [https://10.0.4.11:2380], clientURLs: [https://10.0.4.11:2379] }
+  - { name: infra0, peerURLs: [https://192.0.2.11:2380], clientURLs: [https://192.0.2.11:2379] }

@@ -3,14 +3,14 @@ cluster: { name: prod-eu }
 host: { dataDir: /var/lib/etcd }
 members:
   - name: infra0
-    peerURLs: [http://10.0.4.11:2380]
-    clientURLs: [http://10.0.4.11:2379]
+    peerURLs: [http://192.0.2.11:2380]
+    clientURLs: [http://192.0.2.11:2379]
     host: { address: box1 }
   - name: infra1
-    peerURLs: [http://10.0.4.12:2380]
-    clientURLs: [http://10.0.4.12:2379]
+    peerURLs: [http://192.0.2.12:2380]
+    clientURLs: [http://192.0.2.12:2379]
     host: { address: BOX1, dataDir: /var/lib//etcd/ }
   - name: infra2
-    peerURLs: [http://10.0.4.13:2380]
-    clientURLs: [http://10.0.4.13:2379]
+    peerURLs: [http://192.0.2.13:2380]
+    clientURLs: [http://192.0.2.13:2379]
     host: { address: box2 }

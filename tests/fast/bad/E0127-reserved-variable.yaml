@@ -2,22 +2,22 @@ apiVersion: etcdplan/v1
 cluster: { name: prod-eu }
 members:
   - name: infra0
-    peerURLs: [http://10.0.4.11:2380]
-    clientURLs: [http://10.0.4.11:2379]
+    peerURLs: [http://192.0.2.11:2380]
+    clientURLs: [http://192.0.2.11:2379]
     host:
       env:
         ETCD_NAME: infra0
         ETCD_INITIAL_CLUSTER_STATE: new
   - name: infra1
-    peerURLs: [http://10.0.4.12:2380]
-    clientURLs: [http://10.0.4.12:2379]
+    peerURLs: [http://192.0.2.12:2380]
+    clientURLs: [http://192.0.2.12:2379]
   - name: infra2
-    peerURLs: [http://10.0.4.13:2380]
-    clientURLs: [http://10.0.4.13:2379]
+    peerURLs: [http://192.0.2.13:2380]
+    clientURLs: [http://192.0.2.13:2379]
 host:
   env:
     A=B: c
-    ETCD_ADVERTISE_CLIENT_URLS: http://10.0.4.11:2379
+    ETCD_ADVERTISE_CLIENT_URLS: http://192.0.2.11:2379
     ETCD_CONFIG_FILE: /etc/etcd.yaml
     ETCD_DISCOVERY_SRV: example.com
     ETCD_FORCE_NEW_CLUSTER: "true"

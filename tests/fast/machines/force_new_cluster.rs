@@ -20,7 +20,7 @@ fn the_file_that_a_wrapper_reads_is_named() {
 
 #[test]
 fn the_environment_of_etcdplan_is_checked_before_the_first_step() {
-    let example = |name| fs::read_to_string(name).unwrap().replace("10.0.4.", "127.251.4.");
+    let example = |name| fs::read_to_string(name).unwrap().replace("192.0.2.", "127.251.4.");
     for driver in ["{ kind: process }", "{ kind: exec, exec: { start: [./start] } }"] {
         let folder = Folder::new(driver);
         let file = example("examples/hosts/replace-dead.yaml").replace("{ kind: ssh }", driver);
