@@ -1,4 +1,7 @@
 //! The random operator. It knows only its own file, so the same story can be told to real servers.
+//!
+//! Half of the lives with the `exec` driver reboot hosts instead of restarting members. In their mishaps, `job` is the
+//! reboot request, and `install` is the `beforeReboot` hook. Hosts with an odd number show their boot, as over ssh.
 
 mod bad_changes;
 mod bare_hosts;

@@ -7,7 +7,7 @@
 //! reboot 2
 //! ```
 //!
-//! `tests/README.md` lists all words.
+//! The comment at the top of `stories.txt` lists all words.
 
 mod notation;
 

@@ -1,6 +1,11 @@
 //! Hosts, and the etcd on them, as they really are. Nothing here uses the engine's model of a cluster.
 //!
 //! Raft is reduced to its result: a leader with a majority commits at once, on all members that run.
+//!
+//! The world has the `process` and `exec` drivers, and etcd 3.5 to 3.7. Its `process` driver also tries the flags
+//! before a restart, as `ssh` does. After a manual repair, the world also has the facts that `ssh` reads, second
+//! clusters and forks, and every leader accepts writes. A copy of a member never joins its peers, and a member with an
+//! empty log always crashes.
 
 pub mod api_servers;
 pub mod bare_hosts;

@@ -1,4 +1,6 @@
 //! Lives in which a poisoned setting or binary is rolled out, retried, and perhaps reverted.
+//!
+//! These lives have the default `minHealthyTime`. All others have 1 s.
 
 use fastrand::Rng;
 use strum::IntoEnumIterator as _;

@@ -1,4 +1,7 @@
 //! Lives in which new hosts are bare, and the `prepare` hook sets them up.
+//!
+//! Half of them have `policy.refresh`, so their hosts are read as over ssh, and they have no move. The others have a
+//! driver that always runs the hook. One CA file stands for all TLS files of a host, and no handshake depends on it.
 
 use fastrand::Rng;
 use strum::IntoEnumIterator as _;

@@ -1,4 +1,8 @@
 //! Lives whose file has `install` and `tls`. Their certificates age, and their CA is replaced.
+//!
+//! Half of them replace the CA, and some skip a stage of that. They always have both sections, the default paths, and
+//! one CA for clients and peers. They have no move, no `prepare` or `install` hook, and no client certificates. No CA
+//! expires, and no package or second etcd owns a file.
 
 use fastrand::Rng;
 use strum::IntoEnumIterator as _;

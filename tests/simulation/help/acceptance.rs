@@ -1,6 +1,9 @@
 //! What etcdplan saves or advises, `apply` accepts, and the remedies on one screen agree on the members.
 //!
 //! Each command is tried on a copy of the life, so nothing has changed since it was saved or advised.
+//!
+//! The first law holds if the command read the hosts. It excludes commands that are marked `unchecked`, or need a
+//! backup or an address filled in. The second law excludes remedies that are alternatives.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,6 @@
 //! An operator who follows the remedies of `doctor` from top to bottom, and asks again until it finds nothing.
+//!
+//! The operator takes the first of several alternatives. No advised command may be refused.
 
 use std::collections::BTreeSet;
 

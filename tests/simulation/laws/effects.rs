@@ -1,4 +1,7 @@
 //! What must hold whenever a command is about to change something.
+//!
+//! An action that is not a step breaks a law, unless the plan announces it at a step of that member: a leadership
+//! transfer, the undoing of a failed move, or data that is renamed instead of wiped.
 
 use crate::laws::Exemption;
 use crate::laws::{Alternative, Effect, Judge, Law, members};

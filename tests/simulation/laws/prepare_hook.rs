@@ -1,4 +1,12 @@
 //! When the `prepare` hook may run, and which steps may follow it.
+//!
+//! - The hook runs only if the plan showed it, and only where a member starts without data. If hosts are read, it never
+//!   runs for a ready host.
+//! - While the cluster serves, all calls precede the first step. In an outage, only the host that gets the backup comes
+//!   first. A recovery runs no other hook.
+//! - No step follows a failed call, a member that is down since the call, or new connections that fail. If hosts are
+//!   read, no step follows a changed CA or a member that can no longer restart. The run then says that the hook ran.
+//! - No member is added for a host that is still bare.
 
 use std::collections::BTreeSet;
 

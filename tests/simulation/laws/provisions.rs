@@ -1,4 +1,11 @@
 //! What `install` and `tls` may write on a host, and what a successful apply leaves there.
+//!
+//! - A file is written only on a host for which the plan showed that. A missing archive or key is noticed before
+//!   anything is written.
+//! - Running members always trust each other's CA.
+//! - A renewal keeps the key and the names.
+//! - After a successful `apply -f`, each running member has the file's binary, issuer and names, and has loaded the
+//!   file's CAs. The output names any certificate that is still due.
 
 use std::sync::{Arc, OnceLock};
 

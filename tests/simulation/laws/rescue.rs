@@ -1,4 +1,6 @@
 //! What must hold while the operator follows `doctor`, whatever somebody has done to the cluster before.
+//!
+//! The advice must not turn TLS off, lose acknowledged writes without saying so, or lose any if one disk had them all.
 
 use std::rc::Rc;
 

@@ -1,4 +1,7 @@
 //! With `policy.refresh`, "No changes." is true, an apply makes it true, and drift blocks no other change.
+//!
+//! While the hosts match the record, `--no-refresh` gives the same id. These lives have the `ssh` driver, and no move,
+//! bootstrap or `--reboot`.
 
 use etcdplan::internal::{Exit, Plan, PlanPurpose, StepKind};
 
