@@ -101,7 +101,7 @@ fn a_setting_is_undone_with_and_without_a_quorum() {
     ";
     let kill = "for pid in $(cat members/*/*/etcd.pid); do kill -KILL $pid; while [ -e /proc/$pid/exe ]; do sleep 0.1; done; done";
     let check = "etcdplan plan -f prod-eu.yaml --detailed-exitcode";
-    let commands = blocks("tasks/undo", "etcdplan");
+    let commands = blocks("tasks/interrupted", "etcdplan").split_off(1);
     let script =
         [PROD_EU, "ANSWER=yes", change, &commands[0], check, change, kill, &commands[1], check];
     let output = run(&Program::all()[0], &script);
