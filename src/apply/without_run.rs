@@ -115,7 +115,7 @@ pub(super) async fn end_without_run(
     }
 
     let author = ApplyAuthor { by: cluster.holder(), ci: flags.ci.clone() };
-    if let Err(why) = update_records(plan, update, author, cluster, hosts).await {
+    if let Err(why) = update_records(plan, update, old_name, author, cluster, hosts).await {
         let omissions = [
             (supersedes && !keeps_record, "The earlier apply still counts as unfinished"),
             (has_found_settings, "The settings were not recorded"),
@@ -126,6 +126,9 @@ pub(super) async fn end_without_run(
             omissions.push("The cluster did not record the updates queued on this machine");
         }
         say(format!("{}: {}", omissions.join(". "), why.message.as_str()).into());
+        if old_name.is_some() || why.is(Code::ClusterNameMismatch) {
+            return Some(Exit::Refused);
+        }
     } else if has_new_name {
         say(format!("Recorded the cluster's name, `{}`.", plan.topology.cluster.name).into());
     }
@@ -207,10 +210,12 @@ enum ApplyRecordUpdate {
     FinishedApply,
 }
 
-/// Takes the lock, and writes the `update` and the records that are queued on this machine.
+/// Takes the lock, and writes the `update` and the records that are queued on this machine. `old_name` is the
+/// name that the operator agreed to replace.
 async fn update_records(
     plan: &Plan,
     update: Option<ApplyRecordUpdate>,
+    old_name: Option<&str>,
     author: ApplyAuthor,
     cluster: &Arc<impl Etcd>,
     hosts: &impl HostOperations,
@@ -221,7 +226,9 @@ async fn update_records(
     };
 
     let written = match update {
-        Some(update) => Box::pin(write_unless_stale(plan, update, author, &**cluster, hosts)).await,
+        Some(update) => {
+            Box::pin(write_unless_stale(plan, update, old_name, author, &**cluster, hosts)).await
+        }
         None => Ok(()),
     };
 
@@ -233,6 +240,7 @@ async fn update_records(
 async fn write_unless_stale(
     plan: &Plan,
     update: ApplyRecordUpdate,
+    old_name: Option<&str>,
     author: ApplyAuthor,
     cluster: &impl Etcd,
     hosts: &impl HostOperations,
@@ -245,13 +253,21 @@ async fn write_unless_stale(
         return Err(Code::StalePlan.refusal("the cluster has changed since this plan was made"));
     };
 
+    let mut settings = last_apply::settings(cluster, &now).await.unwrap_or_default();
+    let recorded = settings.cluster_name.clone();
+    plan.update_record(&mut settings);
+    plan.record_name(&mut settings);
+    if let Some(name) = recorded.as_deref()
+        && recorded != settings.cluster_name
+        && Some(name) != old_name
+    {
+        let message = format!("another apply has just named the cluster `{name}`");
+        return Err(Code::ClusterNameMismatch.refusal(message));
+    }
+
     for job in cleanup_jobs(plan) {
         hosts.forget_obsolete_originals(&job).await?;
     }
-
-    let mut settings = last_apply::settings(cluster, &now).await.unwrap_or_default();
-    plan.update_record(&mut settings);
-    plan.record_name(&mut settings);
     if update == ApplyRecordUpdate::SettingsAndName {
         // The unfinished record may itself still wait on this machine.
         deferred::flush(cluster, &now).await.map_err(key_unavailable)?;
