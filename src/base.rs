@@ -7,6 +7,7 @@ pub(crate) mod exit_code;
 pub(crate) mod finding;
 #[expect(missing_docs, reason = "most variants are the words that they print")]
 pub(crate) mod help;
+pub(crate) mod input;
 pub mod json;
 pub(crate) mod p521;
 pub(crate) mod secret_digest;

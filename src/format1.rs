@@ -14,8 +14,6 @@ mod plan;
 mod recording;
 mod report;
 
-use serde::Deserialize;
-
 use crate::base::finding::{Code, Finding};
 use crate::base::json;
 
@@ -25,13 +23,7 @@ pub(crate) use recording::observation;
 
 /// Whether `text` is a plan or a recording of format 1.
 pub(crate) fn is_format_of(text: &str) -> bool {
-    #[derive(Deserialize)]
-    #[serde(rename_all = "camelCase")]
-    struct Header {
-        format_version: String,
-    }
-    json::read::<Header>(text)
-        .is_ok_and(|header| header.format_version.split('.').next() == Some("1"))
+    json::format_version(text).is_ok_and(|version| version.split('.').next() == Some("1"))
 }
 
 /// Refuses to apply a plan of format 1.

@@ -3,17 +3,19 @@
 mod ca_key;
 mod download;
 pub(crate) mod issue;
-mod limited;
 pub(crate) mod release;
 #[cfg(test)]
 mod tests;
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::fs::File;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, PoisonError};
 
 use crate::base::finding::{Code, Finding};
+use crate::base::input::Input;
 use crate::base::text::Text;
 use crate::base::version::Version;
 use crate::evidence::hosts::Certificate;
@@ -99,4 +101,12 @@ impl fmt::Debug for Supplies {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Supplies")
     }
+}
+
+/// Reads a regular file. A pull request may name any path.
+fn read_file(path: &Path, input: Input) -> io::Result<Vec<u8>> {
+    if !path.metadata()?.is_file() {
+        return Err(io::Error::other("it is not a regular file"));
+    }
+    input.read(File::open(path)?)
 }

@@ -41,6 +41,7 @@ use crate::cluster::member::{ClusterId, Role};
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::op::DataLocation;
 
+pub(crate) use api_version::is_in as has_api_version;
 pub(crate) use connect::{Connect, SshAccess};
 pub(crate) use driver::{Driver, DriverKind, Exec, Process, Ssh};
 pub(crate) use extends::merged_values;

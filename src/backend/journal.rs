@@ -217,13 +217,13 @@ impl JournalEntry {
 impl ParsedJournalLine {
     /// Parses a journal line. Returns `None` if it is damaged or has an unknown format.
     pub(crate) fn read(line: &str) -> Option<Self> {
-        if let Ok(JournalRemark { at, text, falls_short }) = serde_json::from_str(line) {
+        if let Ok(JournalRemark { at, text, falls_short }) = json::read(line) {
             let kind =
                 if falls_short { JournalLineKind::Shortfall } else { JournalLineKind::Other };
             return Some(Self { at, text, plan: None, kind });
         }
 
-        let JournalEntry { at, fact } = serde_json::from_str(line).ok()?;
+        let JournalEntry { at, fact } = json::read(line).ok()?;
         // Unlike `serde_json::Map`, this keeps the order of the fields, on which a plan's id depends.
         let beginning = serde_json::from_str::<JournalBeginLine<serde_yaml::Mapping>>(line).ok();
         let plan = beginning.map(|JournalBeginLine { begin: (_, plan), .. }| json::write(&plan));

@@ -11,6 +11,9 @@ pub const FORMAT_VERSION: &str = "2";
 /// The `formatVersion` of documents with newer content that a reader of format 2 must not silently skip.
 pub(crate) const EXTENDED_FORMAT_VERSION: &str = "3";
 
+/// The most values in one document. In memory, a value can take a hundred times the space of its text.
+const MOST_VALUES: usize = 1_000_000;
+
 /// Serializes a document as indented JSON. etcdplan's documents contain only plain data, so this cannot fail.
 pub fn write(document: &impl Serialize) -> String {
     serde_json::to_string_pretty(document).unwrap_or_default() + "\n"
@@ -18,25 +21,25 @@ pub fn write(document: &impl Serialize) -> String {
 
 /// Reads a document. An error quotes none of its text, because the file may be a symbolic link to a secret.
 pub fn read<T: DeserializeOwned>(text: &str) -> Result<T, String> {
+    // Every nested value follows one of these. Those inside strings only make the count too high.
+    if text.bytes().filter(|byte| matches!(byte, b',' | b'[' | b'{')).nth(MOST_VALUES).is_some() {
+        return Err("it has more than a million values".to_owned());
+    }
+
     serde_json::from_str(text).map_err(|error| {
         let message = error.to_string();
         message.split(" \"").next().unwrap_or_default().to_owned()
     })
 }
 
-/// Reads a document after checking its `formatVersion`: in another format, all other fields may differ.
-pub fn read_versioned<T: DeserializeOwned>(text: &str) -> Result<T, String> {
+/// Reads only the `formatVersion` of a document: in another format, all other fields may differ.
+pub(crate) fn format_version(text: &str) -> Result<String, String> {
     #[derive(Deserialize)]
     #[serde(rename_all = "camelCase")]
     struct Header {
         format_version: String,
     }
-
-    let version = read::<Header>(text)?.format_version;
-    if version != FORMAT_VERSION {
-        return Err(format!("it has format {version}, and this etcdplan reads {FORMAT_VERSION}"));
-    }
-    serde_json::from_str(text).map_err(|error| error.to_string())
+    read::<Header>(text).map(|header| header.format_version)
 }
 
 /// Returns the first 16 hex digits of the SHA-256 digest of a document's JSON.

@@ -12,6 +12,7 @@ use std::sync::Arc;
 use clap::{Args, ValueHint};
 
 use crate::base::finding::{Code, Finding};
+use crate::base::input::Input;
 use crate::base::url::{Url, Urls};
 use crate::cli::console::Console;
 use crate::cli::file::{self, LoadedTopology};
@@ -292,7 +293,7 @@ fn password(wanted: Option<&LoadedTopology>) -> Result<Option<String>, Finding> 
         Some(wanted.folder().join(wanted.topology.connect.password_file.as_ref()?))
     });
     let Some(path) = named else { return Ok(variable("ETCDCTL_PASSWORD")) };
-    let text = file::text(&path)?;
+    let text = file::text(&path, Input::Credentials)?;
 
     // Editors add a final newline. A file with several lines is some other secret, and must not be sent.
     let password = text.trim_end_matches(['\r', '\n']);

@@ -4,12 +4,17 @@ mod write;
 
 use std::fmt::Display;
 use std::fs::File;
-use std::io::{self, Read as _};
+use std::io;
 use std::ops::Deref;
 use std::path::{Path, PathBuf, absolute};
 
+use serde::Deserialize;
+use serde::de::IgnoredAny;
+
 use crate::backend::journal::ParsedJournalLine;
 use crate::base::finding::{Code, Finding};
+use crate::base::input::{Decoded, Input, decode};
+use crate::base::json;
 use crate::base::text::sha256;
 use crate::cli::console::Console;
 use crate::cluster::op::Op;
@@ -24,8 +29,8 @@ use crate::topology::{self, Driver, SharedFiles, Topology, TopologyContents, Top
 
 pub(super) use write::{read_back, replace, save};
 
-/// The size limit for input files. It is generous: a member or a step takes a few kilobytes.
-const LARGEST: u64 = 64 << 20;
+/// After how many lines without a journal entry a file counts as something else.
+const MOST_FOREIGN_LINES: usize = 1000;
 
 /// A topology file, with its secrets and the other details that only the command line needs.
 #[derive(Clone, Debug)]
@@ -146,15 +151,12 @@ pub(crate) struct ExtendedFiles {
 }
 
 impl SharedFiles for ExtendedFiles {
-    /// Reads up to `limit` bytes of an extended file. The name comes from an untrusted file, so it never means standard
-    /// input or another descriptor.
-    fn read(&mut self, path: &Path, limit: usize) -> Result<Vec<u8>, Finding> {
+    /// The name comes from an untrusted file, so it never means standard input or another descriptor.
+    fn read(&mut self, path: &Path, input: Input) -> Result<Vec<u8>, Finding> {
         self.paths.push(path.to_owned());
         let help = "name a regular file, by its path from the file that has `extends`";
         let file = open(path).map_err(|error| Finding { help: vec![help.into()], ..error })?;
-        let mut bytes = Vec::new();
-        let read = file.take(limit.try_into().unwrap_or(LARGEST)).read_to_end(&mut bytes);
-        read.map(|_| bytes).map_err(|error| unreadable(path, &error))
+        input.read(file).map_err(|error| read_failure(path, input, &error))
     }
 
     fn is_link(&self, folder: &Path) -> bool {
@@ -164,7 +166,7 @@ impl SharedFiles for ExtendedFiles {
 
 /// Reads the topology file of a cluster.
 pub(super) fn topology(path: &Path) -> Result<LoadedTopology, Vec<Finding>> {
-    parse_topology(&path.to_string_lossy(), &read(path)?)
+    parse_topology(&path.to_string_lossy(), &read(path, Input::Topology)?)
 }
 
 pub(super) fn parse_topology(file: &str, bytes: &[u8]) -> Result<LoadedTopology, Vec<Finding>> {
@@ -176,7 +178,7 @@ pub(super) fn contents(
     path: &Path,
     extended: &mut ExtendedFiles,
 ) -> Result<TopologyContents<LoadedTopology>, Vec<Finding>> {
-    parse_contents(&path.to_string_lossy(), &read(path)?, extended)
+    parse_contents(&path.to_string_lossy(), &read(path, Input::Topology)?, extended)
 }
 
 fn parse_contents(
@@ -218,7 +220,7 @@ fn parse_contents(
 
 /// Reads a recorded observation.
 pub(super) fn observation(path: &Path) -> Result<Recording, Finding> {
-    parse_observation(&text(path)?, path)
+    parse_observation(&text(path, Input::Document)?, path)
 }
 
 pub(super) fn parse_observation(text: &str, path: &Path) -> Result<Recording, Finding> {
@@ -263,7 +265,7 @@ fn read_plan<T>(
     parse: impl FnOnce(&str) -> Result<T, Vec<Finding>>,
 ) -> Result<T, Vec<Finding>> {
     let about = |finding: Finding| finding.detail(path.display());
-    parse(&text(path)?).map_err(|mut findings| {
+    parse(&text(path, Input::Document)?).map_err(|mut findings| {
         // Only this finding's hints assume that the path names a topology file.
         if let [only] = findings.as_slice()
             && only.is(Code::NotAPlan)
@@ -277,13 +279,12 @@ fn read_plan<T>(
 /// Reads a journal. A crash may have cut a line anywhere, even inside a character.
 pub(super) fn journal(path: &Path) -> Result<ParsedJournal, Finding> {
     let mut journal = ParsedJournal::default();
-    for (bytes, number) in read(path)?.split(|byte| *byte == b'\n').zip(1..) {
-        let line = str::from_utf8(bytes).ok();
-        match line
-            .and_then(|line| ParsedJournalLine::read(line).or_else(|| format1::journal_line(line)))
-        {
+    let bytes = read(path, Input::Document)?;
+    let text = decode(&bytes).text;
+    for (line, number) in text.lines().zip(1..).filter(|(line, _)| !line.trim().is_empty()) {
+        match ParsedJournalLine::read(line).or_else(|| format1::journal_line(line)) {
             Some(line) => journal.lines.push(line),
-            None if bytes.trim_ascii().is_empty() => {}
+            None if journal.lines.is_empty() && number > MOST_FOREIGN_LINES => break,
             None => journal.unreadable.push(number),
         }
     }
@@ -296,39 +297,51 @@ pub(super) fn journal(path: &Path) -> Result<ParsedJournal, Finding> {
 
 /// Whether a regular file is meant as a topology file, even if it is not a valid one.
 pub(super) fn is_topology(path: &Path) -> bool {
-    let is_yaml = path.extension().is_some_and(|end| end == "yaml" || end == "yml");
-    let has_version = |bytes: &[u8]| {
-        bytes.split(|byte| *byte == b'\n').any(|line| line.starts_with(b"apiVersion:"))
-    };
+    let is_meant = |bytes: &[u8]| topology::is_yaml(path) || topology::has_api_version(bytes);
     // `-` is standard input, which can be read only once.
     path != Path::new("-")
         && can_be_read_again(path)
-        && read(path).is_ok_and(|bytes| (is_yaml || has_version(&bytes)) && !is_plan(&bytes))
+        && read(path, Input::Topology).is_ok_and(|bytes| is_meant(&bytes) && !is_plan(&bytes))
 }
 
 fn is_plan(bytes: &[u8]) -> bool {
-    let document = serde_json::from_slice::<serde_json::Value>(bytes);
-    document.is_ok_and(|document| document.get("planID").is_some())
+    #[derive(Deserialize)]
+    struct PlanHeader {
+        #[serde(rename = "planID")]
+        _id: IgnoredAny,
+    }
+    let text = decode(bytes).text;
+    // serde also reads a struct from a list.
+    text.trim_start().starts_with('{') && json::read::<PlanHeader>(&text).is_ok()
+}
+
+/// Reads a whole file as text.
+pub(super) fn text(path: &Path, input: Input) -> Result<String, Finding> {
+    let bytes = read(path, input)?;
+    let Decoded { text, is_valid: true } = decode(&bytes) else {
+        let message = format!("`{}` is not UTF-8 text", path.display());
+        return Err(Code::NotUtf8.error(message).help("check the path, or save it as UTF-8"));
+    };
+    Ok(text.into_owned())
 }
 
 /// Reads a whole file, or standard input for `-`.
-pub(super) fn read(path: &Path) -> Result<Vec<u8>, Finding> {
-    let mut bytes = Vec::new();
+pub(super) fn read(path: &Path, input: Input) -> Result<Vec<u8>, Finding> {
     let read = if path == Path::new("-") {
-        io::stdin().take(LARGEST + 1).read_to_end(&mut bytes)
+        input.read(io::stdin())
     } else if is_descriptor(path) {
-        File::open(path).and_then(|file| file.take(LARGEST + 1).read_to_end(&mut bytes))
+        File::open(path).and_then(|file| input.read(file))
     } else {
-        open(path)?.take(LARGEST + 1).read_to_end(&mut bytes)
+        input.read(open(path)?)
     };
+    read.map_err(|error| read_failure(path, input, &error))
+}
 
-    match read {
-        Ok(_) if u64::try_from(bytes.len()).is_ok_and(|length| length > LARGEST) => {
-            Err(unreadable(path, &"it is larger than 64 MiB"))
-        }
-        Ok(_) => Ok(bytes),
-        Err(error) => Err(unreadable(path, &error)),
+fn read_failure(path: &Path, input: Input, error: &io::Error) -> Finding {
+    if error.kind() == io::ErrorKind::FileTooLarge {
+        return input.too_large(&path.to_string_lossy());
     }
+    unreadable(path, error)
 }
 
 /// Whether the path is a regular file, as opposed to a pipe or an inherited file descriptor.
@@ -361,11 +374,6 @@ fn open(path: &Path) -> Result<File, Finding> {
     }
 
     File::open(&file).map_err(|error| unreadable(path, &error))
-}
-
-/// Reads a whole file as UTF-8.
-pub(super) fn text(path: &Path) -> Result<String, Finding> {
-    String::from_utf8(read(path)?).map_err(|error| unreadable(path, &error.utf8_error()))
 }
 
 pub(crate) fn unreadable(path: &Path, reason: &dyn Display) -> Finding {

@@ -80,7 +80,7 @@ impl Fleet {
     }
 
     /// Reads the files like `for_change`, and sorts them by the repository's order file if there is one. With several
-    /// clusters, fails if that order omits one.
+    /// clusters, fails if that order omits one, or lists a path that does not exist.
     pub(crate) fn in_order(paths: &[PathBuf], is_recursive: bool) -> Result<Self, Finding> {
         let mut fleet = Self::for_change(paths, is_recursive)?;
         let order = paths.first().map(|path| RolloutOrder::find(path)).transpose()?.flatten();
@@ -89,6 +89,7 @@ impl Fleet {
         {
             let mut valid = fleet.clusters().into_iter().filter(|file| file.contents.is_ok());
             valid.try_for_each(|file| order.check_has(file))?;
+            order.check_entries_exist()?;
             fleet.files.sort_by_cached_key(|file| order.position(file));
             fleet.index_files();
         }

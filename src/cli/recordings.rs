@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use crate::base::finding::{Code, Finding};
+use crate::base::input::Input;
 use crate::cli::file;
 use crate::cli::fleet::{FileNames, FleetFile, resolved};
 use crate::evidence::fleet_recording::RecordedCluster;
@@ -37,7 +38,7 @@ impl Recordings {
         if path.is_dir() || path.as_os_str().as_encoded_bytes().ends_with(b"/") {
             return Self::Folder(path.to_owned());
         }
-        let text = match file::text(path) {
+        let text = match file::text(path, Input::Document) {
             Ok(text) => text,
             Err(unread) => return Self::One(Err(unread)),
         };
@@ -56,7 +57,7 @@ impl Recordings {
             return Ok(Self::Folder(path.to_owned()));
         }
 
-        let fleet = FleetRecording::parse(&file::text(path)?);
+        let fleet = FleetRecording::parse(&file::text(path, Input::Document)?);
         if fleet.is_empty() {
             let message = format!("`{}` is not the recording of a fleet", path.display());
             return Err(Code::NotARecording.error(message).help(RECORD_FLEET));

@@ -3,7 +3,7 @@
 //! They run without a shell, in the directory of the topology file. In their environment, `ETCDPLAN_*` describes the
 //! job, and `ETCD_*` can be passed to etcd unchanged.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::path::Path;
 use std::time::Duration;
 
@@ -13,9 +13,16 @@ use crate::base::amount::TimeSpan;
 use crate::cluster::aside::aside;
 use crate::cluster::op::{Op, Origin};
 use crate::drivers::local;
-use crate::drivers::subprocess::{self, OnLine};
+use crate::drivers::subprocess::{self, OnLine, Pipe};
 use crate::plan::job::Job;
 use crate::topology::Topology;
+
+/// How much of one invocation's output is passed on as it arrives. It goes to the terminal and into the journal.
+const MOST_LINES: usize = 20_000;
+const MOST_BYTES: usize = 4 << 20;
+
+/// How many of the last lines are passed on after that. They say why a program failed.
+const LAST_LINES: usize = 20;
 
 /// One invocation of a hook or of an `exec` driver's program.
 pub(super) struct ProgramInvocation<'a> {
@@ -33,11 +40,50 @@ impl ProgramInvocation<'_> {
         let mut command = Command::new(local::program_path(self.folder, name));
         command.args(arguments).current_dir(self.folder).envs(self.variables);
 
-        match subprocess::run(&mut command, "", limit, on_line).await {
+        let mut output = LimitedOutput::default();
+        let mut limited = |pipe, line| output.pass_on(pipe, line, on_line);
+        let ended = subprocess::run(&mut command, "", limit, &mut limited).await;
+        output.finish(on_line);
+
+        match ended {
             Ok(Some(status)) if status.success() => Ok(()),
             Ok(Some(status)) => Err(format!("`{name}` ended with {status}")),
             Ok(None) => Err(format!("`{name}` did not finish within {}", TimeSpan::rounded(limit))),
             Err(error) => Err(format!("cannot run `{name}`: {error}")),
+        }
+    }
+}
+
+/// Passes on the beginning and the end of a program's output.
+#[derive(Default)]
+struct LimitedOutput {
+    lines: usize,
+    bytes: usize,
+    last: VecDeque<(Pipe, String)>,
+    left_out: usize,
+}
+
+impl LimitedOutput {
+    fn pass_on(&mut self, pipe: Pipe, line: String, on_line: &mut OnLine<'_>) {
+        self.lines += 1;
+        self.bytes += line.len();
+        if self.lines <= MOST_LINES && self.bytes <= MOST_BYTES {
+            return on_line(pipe, line);
+        }
+
+        if self.last.len() == LAST_LINES {
+            self.last.pop_front();
+            self.left_out += 1;
+        }
+        self.last.push_back((pipe, line));
+    }
+
+    fn finish(self, on_line: &mut OnLine<'_>) {
+        if self.left_out > 0 {
+            on_line(Pipe::Err, format!("(lines left out: {})", self.left_out));
+        }
+        for (pipe, line) in self.last {
+            on_line(pipe, line);
         }
     }
 }
@@ -110,4 +156,30 @@ pub(super) fn environment(job: &Job) -> BTreeMap<String, String> {
 
 fn text(value: Option<impl ToString>) -> String {
     value.map(|value| value.to_string()).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    async fn output_of(script: &str) -> Vec<String> {
+        let (program, mut lines) = (&["sh", "-c", script].map(str::to_owned), Vec::new());
+        let call = ProgramInvocation { program, folder: Path::new("/"), variables: [].into() };
+        call.run(Duration::MAX, &mut |_, line| lines.push(line)).await.unwrap();
+        lines
+    }
+
+    #[tokio::test]
+    async fn a_line_that_is_too_long_is_left_out() {
+        let lines = output_of(r"printf 'a\r\n\n'; head -c 3000000 /dev/zero; printf '\nb'").await;
+        assert_eq!(lines, ["a", "", "(a line of more than 1 MiB is left out)", "b"]);
+    }
+
+    #[tokio::test]
+    async fn too_much_output_keeps_its_beginning_and_its_end() {
+        let lines = output_of("seq 30000").await;
+        assert_eq!(lines.len(), MOST_LINES + 1 + LAST_LINES);
+        assert_eq!(lines[MOST_LINES - 1..][..3], ["20000", "(lines left out: 9980)", "29981"]);
+        assert_eq!(lines.last().unwrap(), "30000");
+    }
 }

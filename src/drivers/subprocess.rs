@@ -1,16 +1,19 @@
 //! Runs a program to completion, and streams its output to the caller.
 
-use crate::supplies::CA_PASSWORD;
 use std::io;
+use std::mem;
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process_group, test_kill_process_group};
-use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
+use tokio::io::{
+    AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWriteExt as _, BufReader,
+};
 use tokio::process::{Child, Command};
 use tokio::time::{sleep, timeout};
 
 use crate::evidence::debug_log::LoggedOperation;
+use crate::supplies::CA_PASSWORD;
 
 /// How long a program has to end after TERM.
 const TERM_TO_KILL: Duration = Duration::from_secs(10);
@@ -18,6 +21,10 @@ const TERM_TO_KILL: Duration = Duration::from_secs(10);
 /// How long to wait for more output after the program exits. A process that it left running may hold the pipe
 /// open forever.
 const DRAIN: Duration = Duration::from_millis(200);
+
+/// The longest line of output, in bytes. A longer one is left out whole: a cut could split a secret, which would then
+/// not be redacted.
+const LONGEST_LINE: usize = 1 << 20;
 
 /// Standard output or standard error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -107,12 +114,12 @@ async fn forward_output(child: &mut Child, on_line: &mut OnLine<'_>) -> io::Resu
         return child.wait().await;
     };
 
-    let (mut out, mut err) = (BufReader::new(out).split(b'\n'), BufReader::new(err).split(b'\n'));
+    let (mut out, mut err) = (OutputLines::new(out), OutputLines::new(err));
     let (mut out_is_open, mut err_is_open, mut ended) = (true, true, false);
     while out_is_open || err_is_open {
         let (pipe, line) = tokio::select! {
-            line = out.next_segment(), if out_is_open => (Pipe::Out, line),
-            line = err.next_segment(), if err_is_open => (Pipe::Err, line),
+            line = out.next(), if out_is_open => (Pipe::Out, line),
+            line = err.next(), if err_is_open => (Pipe::Err, line),
             status = child.wait(), if !ended => {
                 status?;
                 ended = true;
@@ -121,16 +128,49 @@ async fn forward_output(child: &mut Child, on_line: &mut OnLine<'_>) -> io::Resu
             () = sleep(DRAIN), if ended => break,
         };
         match (line, pipe) {
-            // A program may write bytes that are not text.
-            (Ok(Some(line)), _) => {
-                on_line(pipe, String::from_utf8_lossy(&line).trim_end_matches('\r').to_owned());
-            }
-            (_, Pipe::Out) => out_is_open = false,
-            (_, Pipe::Err) => err_is_open = false,
+            (Some(line), _) => on_line(pipe, line),
+            (None, Pipe::Out) => out_is_open = false,
+            (None, Pipe::Err) => err_is_open = false,
         }
     }
 
     child.wait().await
+}
+
+/// The lines of one pipe, in bounded memory.
+struct OutputLines<R> {
+    pipe: BufReader<R>,
+    /// What has arrived of the next line. It is kept here, because the wait for the rest may be cancelled.
+    line: Vec<u8>,
+    is_too_long: bool,
+}
+
+impl<R: AsyncRead + Unpin> OutputLines<R> {
+    fn new(pipe: R) -> Self {
+        Self { pipe: BufReader::with_capacity(1 << 16, pipe), line: Vec::new(), is_too_long: false }
+    }
+
+    /// Returns `None` once the pipe is closed.
+    async fn next(&mut self) -> Option<String> {
+        loop {
+            let room = LONGEST_LINE + 1 - self.line.len();
+            let mut part = (&mut self.pipe).take(room.try_into().ok()?);
+            part.read_until(b'\n', &mut self.line).await.ok()?;
+            if self.line.len() <= LONGEST_LINE || self.line.ends_with(b"\n") {
+                break;
+            }
+            self.line.clear();
+            self.is_too_long = true;
+        }
+
+        let line = mem::take(&mut self.line);
+        if mem::take(&mut self.is_too_long) {
+            return Some("(a line of more than 1 MiB is left out)".to_owned());
+        }
+        // A program may write bytes that are not text.
+        let text = String::from_utf8_lossy(&line);
+        (!line.is_empty()).then(|| text.trim_end_matches(['\r', '\n']).to_owned())
+    }
 }
 
 /// Terminates a program and its process group.

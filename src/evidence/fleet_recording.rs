@@ -51,7 +51,7 @@ struct ObservedAt {
     observed_at: String,
 }
 
-#[derive(Serialize, Deserialize)]
+#[derive(Serialize)]
 struct Line<T> {
     #[serde(flatten)]
     fields: LineFields,
@@ -92,8 +92,8 @@ impl RecordedCluster {
     /// Parses the lines that name a file. A line whose recording cannot be read counts as a failure of that cluster only.
     pub(crate) fn from_lines(text: &str) -> Vec<Self> {
         let parse = |line: &str| {
-            let Line { fields, rest: ObservedAt { observed_at } } = json::read(line).ok()?;
-            let LineFields { file, name, last_change, failure } = fields;
+            let LineFields { file, name, last_change, failure } = json::read(line).ok()?;
+            let ObservedAt { observed_at } = json::read(line).ok()?;
             let state = if failure.is_empty() {
                 let recording = Recording::from_json(line).map_err(Vec::from);
                 recording.map(|recording| RecordedState { recording, last_change })
@@ -102,7 +102,7 @@ impl RecordedCluster {
             };
             Some(Self { file, name, observed_at, state })
         };
-        text.lines().filter_map(parse).collect()
+        text.lines().filter(|line| line.contains("\"file\"")).filter_map(parse).collect()
     }
 
     pub(crate) fn to_line(&self) -> String {

@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
 use crate::base::amount::Size;
 use crate::base::finding::Finding;
@@ -167,15 +166,7 @@ impl Recording {
 
     /// Parses a recording in the base or the extended format version.
     pub fn from_json(text: &str) -> Result<Self, Finding> {
-        let mut fields: Value = json::read(text).map_err(|error| invalid_recording(&error))?;
-        let live = match fields.get_mut("formatVersion") {
-            Some(format) if format == json::EXTENDED_FORMAT_VERSION => {
-                *format = json::FORMAT_VERSION.into();
-                Observation::from_json(&fields.to_string())?
-            }
-            _ => Observation::from_json(text)?,
-        };
-
+        let live = Observation::from_json(text)?;
         let evidence = json::read(text).map_err(|error| invalid_recording(&error))?;
         Ok(Self { live, evidence })
     }

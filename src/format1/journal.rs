@@ -4,6 +4,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use crate::backend::journal::{JournalLineKind, ParsedJournalLine};
+use crate::base::json;
 use crate::cluster::member::MemberId;
 use crate::format1::plan::StepId;
 
@@ -50,7 +51,7 @@ enum Format1StepOutcome {
 
 /// Parses a journal line of format 1. Returns `None` if it is damaged or has a different format.
 pub(crate) fn journal_line(line: &str) -> Option<ParsedJournalLine> {
-    let Format1JournalLine { at, entry } = serde_json::from_str(line).ok()?;
+    let Format1JournalLine { at, entry } = json::read(line).ok()?;
 
     let text = match &entry {
         Format1JournalEntry::Begun { by, plan: Some(plan) } => {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use crate::base::finding::Finding;
+use crate::base::input::Input;
 use crate::cli::file::ExtendedFiles;
 use crate::cli::fleet::{Fleet, FleetFile, resolved};
 use crate::reviews::next_change::RolloutCluster;
@@ -184,11 +185,13 @@ impl CommittedFiles<'_> {
 }
 
 impl SharedFiles for CommittedFiles<'_> {
-    fn read(&mut self, path: &Path, limit: usize) -> Result<Vec<u8>, Finding> {
+    fn read(&mut self, path: &Path, input: Input) -> Result<Vec<u8>, Finding> {
         match self.content(path) {
-            Ok(Some(bytes)) => Ok(bytes.into_iter().take(limit).collect()),
+            Ok(Some(bytes)) => {
+                input.read(&*bytes).map_err(|_| input.too_large(&path.to_string_lossy()))
+            }
             // A file in a submodule or outside the repository has no history here.
-            Ok(None) => ExtendedFiles::default().read(path, limit),
+            Ok(None) => ExtendedFiles::default().read(path, input),
             Err(failure) => Err(self.failure.insert(failure).clone()),
         }
     }

@@ -5,9 +5,11 @@ use std::io::{self, Read, Write};
 use std::path::Path;
 
 use flate2::read::MultiGzDecoder;
+use rustix::fs::fstatvfs;
 use zip::ZipArchive;
 
 use super::bbolt::BoltDatabase;
+use crate::base::amount::Size;
 use crate::base::finding::{Code, Finding};
 
 /// A compression or archive format that a backup may be packed with.
@@ -33,6 +35,8 @@ pub(super) enum UnpackError {
     /// The archive has no database, several databases, or a database with its WAL.
     NotOneBackup(ArchiveFormat, ArchiveListing),
     NoDatabase,
+    /// The limit that the contents exceed.
+    TooLarge(&'static str),
 }
 
 /// The files that were read from an archive so far.
@@ -42,17 +46,26 @@ pub(super) struct ArchiveListing {
     /// The number of databases found in the archive, not counting those of v2 backups, which have no v3 keys.
     databases: usize,
     has_v2_copy: bool,
+    /// The size of the files besides the backup.
+    other_bytes: u64,
 }
 
 /// The name of the backup in kubespray's backup directories. Before etcd 3.6, `member/` beside it is a v2 copy without
 /// v3 keys.
 pub(crate) const KUBESPRAY_SNAPSHOT: &str = "snapshot.db";
 
-/// How many bytes of an archived file are read to recognize the database of a v2 backup, which has only a few pages.
-const V2_COPY_SIZE: u64 = 1 << 20;
+/// How many bytes of a packed file are read to recognize it. The database of a v2 backup fits into that.
+const START: u64 = 1 << 20;
 
 /// How many bytes are needed to detect a format: one tar header.
 const HEAD: u64 = 512;
+
+/// How much longer than its meta pages declare a database file may be. bbolt grows a file 16 MiB ahead.
+const MOST_SPARE_BYTES: u64 = 256 << 20;
+
+/// How much an archive may hold besides the backup.
+const MOST_OTHER_BYTES: u64 = 4 << 30;
+const MOST_FILES: usize = 100_000;
 
 impl ArchiveFormat {
     /// Detects the format from the first bytes. Returns `None` for a plain database or an unknown format.
@@ -127,6 +140,10 @@ impl UnpackError {
                 .refusal(format!("`{place}` is packed with {format}"))
                 .help(format.help(path)),
             Self::NotOneBackup(format, listing) => not_one_backup(path, format, &listing),
+            Self::TooLarge(limit) => Code::BackupNeedsUnpacking
+                .refusal(format!("`{place}` holds more than a backup"))
+                .detail(limit)
+                .help(format.help(path)),
             Self::NoDatabase => Code::NotABackup
                 .refusal(format!("`{place}` is not an etcd backup"))
                 .detail(format!(
@@ -160,16 +177,14 @@ fn not_one_backup(path: &Path, format: ArchiveFormat, listing: &ArchiveListing) 
 
 fn gunzip(file: File, out: &mut File) -> Result<(), UnpackError> {
     let mut content = MultiGzDecoder::new(file);
-    let head = head(&mut content).map_err(UnpackError::Read)?;
-    let content = head.as_slice().chain(content);
-
-    if BoltDatabase::begins(&head) {
-        return copy(content, out);
+    let start = start(&mut content)?;
+    if BoltDatabase::begins(&start) {
+        return copy_database(&start, content, out);
     }
-    if ArchiveFormat::from_head(&head) != Some(ArchiveFormat::Tar) {
+    if ArchiveFormat::from_head(&start) != Some(ArchiveFormat::Tar) {
         return Err(UnpackError::NoDatabase);
     }
-    untar(content, out)
+    untar(start.as_slice().chain(content), out)
 }
 
 fn untar(mut content: impl Read, out: &mut File) -> Result<(), UnpackError> {
@@ -178,12 +193,12 @@ fn untar(mut content: impl Read, out: &mut File) -> Result<(), UnpackError> {
         let entry = entry.map_err(UnpackError::Read)?;
         if !entry.header().entry_type().is_dir() {
             let name = String::from_utf8_lossy(&entry.path_bytes()).into_owned();
-            listing.take(name, entry, out)?;
+            listing.take(name, entry.size(), entry, out)?;
         }
     }
 
     // gzip's checksum comes after the end of the archive.
-    copy(content, &mut io::sink())?;
+    copy_about(content, 0, &mut io::sink())?;
     listing.end(ArchiveFormat::Tar)
 }
 
@@ -195,7 +210,7 @@ fn unzip(file: File, out: &mut File) -> Result<(), UnpackError> {
     for index in 0..archive.len() {
         let entry = archive.by_index(index).map_err(unread)?;
         if !entry.is_dir() {
-            listing.take(entry.name().to_owned(), entry, out)?;
+            listing.take(entry.name().to_owned(), entry.size(), entry, out)?;
         }
     }
     listing.end(ArchiveFormat::Zip)
@@ -207,26 +222,26 @@ impl ArchiveListing {
     fn take(
         &mut self,
         name: String,
+        size: u64,
         mut content: impl Read,
         out: &mut File,
     ) -> Result<(), UnpackError> {
         let is_in_data_directory = Path::new(&name).ends_with("member/snap/db");
         self.names.push(name);
 
-        let mut start = Vec::new();
-        (&mut content).take(V2_COPY_SIZE).read_to_end(&mut start).map_err(UnpackError::Read)?;
-        if !BoltDatabase::begins(&start) {
-            return Ok(());
+        let start = start(&mut content)?;
+        if BoltDatabase::begins(&start) {
+            if is_in_data_directory && is_v2_copy(&start).map_err(UnpackError::Write)? {
+                self.has_v2_copy = true;
+                return Ok(());
+            }
+            self.databases += 1;
+            return if self.databases == 1 { copy_database(&start, content, out) } else { Ok(()) };
         }
 
-        if is_in_data_directory && is_v2_copy(&start).map_err(UnpackError::Write)? {
-            self.has_v2_copy = true;
-            return Ok(());
-        }
-
-        self.databases += 1;
-        if self.databases == 1 {
-            copy(start.as_slice().chain(content), out)?;
+        self.other_bytes = self.other_bytes.saturating_add(size);
+        if self.other_bytes > MOST_OTHER_BYTES || self.names.len() > MOST_FILES {
+            return Err(UnpackError::TooLarge("it has more than 4 GiB or 100,000 other files"));
         }
         Ok(())
     }
@@ -260,6 +275,33 @@ fn head(content: impl Read) -> io::Result<Vec<u8>> {
     let mut head = Vec::new();
     content.take(HEAD).read_to_end(&mut head)?;
     Ok(head)
+}
+
+fn start(content: impl Read) -> Result<Vec<u8>, UnpackError> {
+    let mut start = Vec::new();
+    content.take(START).read_to_end(&mut start).map_err(UnpackError::Read)?;
+    Ok(start)
+}
+
+/// Copies a database, unless that would fill the disk, which may be etcd's.
+fn copy_database(start: &[u8], rest: impl Read, out: &mut File) -> Result<(), UnpackError> {
+    let size = BoltDatabase::declared_size(start);
+    let disk = fstatvfs(&*out).map_err(|error| UnpackError::Write(error.into()))?;
+    if size > disk.f_bavail.saturating_mul(disk.f_frsize) {
+        let reason = format!("there is no room for its database of {}", Size(size));
+        return Err(UnpackError::Write(io::Error::other(reason)));
+    }
+    copy_about(start.chain(rest), size, out)
+}
+
+/// Copies content of about `size` bytes. Fails once it is [`MOST_SPARE_BYTES`] longer.
+fn copy_about(content: impl Read, size: u64, out: &mut impl Write) -> Result<(), UnpackError> {
+    let mut content = content.take(size.saturating_add(MOST_SPARE_BYTES + 1));
+    copy(&mut content, out)?;
+    if content.limit() == 0 {
+        return Err(UnpackError::TooLarge("more than 256 MiB follow the end of its database"));
+    }
+    Ok(())
 }
 
 /// Like `io::copy`, but distinguishes a damaged file from a full disk.

@@ -51,6 +51,9 @@ const HEAD: usize = 16;
 /// The maximum depth to which a tree is followed. No valid tree is deeper, and a damaged one may have cycles.
 const DEPTH: usize = 32;
 
+/// Where a meta page may be. The offset of the second one is the page size, which depends on the machine.
+const META_OFFSETS: [u64; 6] = [0, 1 << 12, 1 << 13, 1 << 14, 1 << 15, 1 << 16];
+
 /// The magic number at the start of a meta page.
 const MAGIC: u32 = 0xed0c_daed;
 
@@ -67,15 +70,22 @@ impl BoltDatabase {
         start.get(HEAD..).is_some_and(|meta| meta.starts_with(&MAGIC.to_le_bytes()))
     }
 
+    /// Returns the size that the meta pages among the first bytes of a database declare.
+    pub(super) fn declared_size(start: &[u8]) -> u64 {
+        let pages = META_OFFSETS.into_iter().filter_map(|offset| {
+            let bytes = start.get(offset.try_into().ok()?..)?.get(..HEAD + 64)?.to_vec();
+            Some(BoltPage { offset, bytes }).filter(BoltPage::is_meta)
+        });
+        pages.filter_map(|page| page.declared_size()).max().unwrap_or_default()
+    }
+
     /// Opens a database. Fails if it is truncated or both meta pages are damaged.
     pub(super) fn open(path: &Path) -> io::Result<Self> {
         Self::from_file(&File::open(path)?)
     }
 
     pub(super) fn from_file(file: &File) -> io::Result<Self> {
-        // The offset of the second meta page is the page size, which depends on the machine.
-        let offsets = [0, 1 << 12, 1 << 13, 1 << 14, 1 << 15, 1 << 16];
-        let found = offsets.map(|offset| Self::read_meta(file.try_clone()?, offset));
+        let found = META_OFFSETS.map(|offset| Self::read_meta(file.try_clone()?, offset));
         let whole = found.into_iter().collect::<io::Result<Vec<_>>>()?.into_iter().flatten();
 
         let broken = || io::Error::new(io::ErrorKind::InvalidData, "it is truncated or damaged");
@@ -96,14 +106,7 @@ impl BoltDatabase {
         let (page_size, root, pages, transaction) =
             (number(8, 4), number(16, 8), number(40, 8), number(48, 8));
 
-        // The checksum is FNV-1a over the preceding fields.
-        let sum = page.bytes.iter().skip(HEAD).take(56).fold(0xcbf2_9ce4_8422_2325, |sum, byte| {
-            (sum ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3)
-        });
-        let is_whole = number(0, 4) == u64::from(MAGIC)
-            && number(56, 8) == sum
-            && pages.checked_mul(page_size).is_some_and(|end| end <= length);
-
+        let is_whole = page.is_meta() && page.declared_size().is_some_and(|end| end <= length);
         let free_list = Some(number(32, 8)).filter(|page| *page != u64::MAX);
         Ok(is_whole.then_some(Self { file, page_size, pages, root, free_list, transaction }))
     }
@@ -319,6 +322,19 @@ fn damaged() -> io::Error {
 }
 
 impl BoltPage {
+    fn is_meta(&self) -> bool {
+        // The checksum is FNV-1a over the preceding fields.
+        let sum = self.bytes.iter().skip(HEAD).take(56).fold(0xcbf2_9ce4_8422_2325, |sum, byte| {
+            (sum ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3)
+        });
+        self.number(HEAD, 4) == Some(MAGIC.into()) && self.number(HEAD + 56, 8) == Some(sum)
+    }
+
+    /// Returns the size of the database that this meta page describes.
+    fn declared_size(&self) -> Option<u64> {
+        self.number(HEAD + 40, 8)?.checked_mul(self.number(HEAD + 8, 4)?)
+    }
+
     fn is_leaf(&self) -> bool {
         self.number(8, 2).is_some_and(|flags| flags & 2 != 0)
     }

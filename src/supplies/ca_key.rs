@@ -13,12 +13,10 @@ use rustls::pki_types::PrivateKeyDer;
 use rustls::sign::SigningKey;
 
 use crate::base::finding::{Code, Finding};
+use crate::base::input::{Input, decode};
 use crate::base::p521::{SUPPORTED_KEYS, signing_key};
 use crate::base::text::Text;
-use crate::supplies::limited::read_file;
-
-/// The size up to which a key file is read.
-const LARGEST: u64 = 1 << 20;
+use crate::supplies::read_file;
 
 /// `name` is the path as the topology file spells it. `ask` prompts for a password that the environment lacks.
 pub(super) fn read(
@@ -28,13 +26,14 @@ pub(super) fn read(
 ) -> Result<Arc<dyn SigningKey>, Finding> {
     let unusable =
         |why: &str| Code::CannotIssue.refusal(format!("cannot use the CA's key `{name}`: {why}"));
-    let text = read_file(path, LARGEST).map_err(|error| {
+    let bytes = read_file(path, Input::Credentials).map_err(|error| {
         Code::CaKeyAbsent
             .refusal(format!("cannot read the CA's key `{name}`: {error}"))
             .help("put the key at that path; a relative one starts at the topology file")
     })?;
-    let mut blocks =
-        pem::parse_many(text).map_err(|_| unusable("its PEM text is damaged"))?.into_iter();
+    let mut blocks = pem::parse_many(&*decode(&bytes).text)
+        .map_err(|_| unusable("its PEM text is damaged"))?
+        .into_iter();
     let block = blocks
         .find(|block| block.tag().ends_with("PRIVATE KEY"))
         .ok_or_else(|| unusable("it has no private key in PEM format"))?;

@@ -8,9 +8,9 @@ use ureq::tls::{Certificate, RootCerts, TlsConfig};
 use ureq::{Agent, Proxy};
 
 use crate::base::awaited::AwaitedGuard;
+use crate::base::input::Input;
 use crate::base::p521;
 use crate::base::url::is_localhost;
-use crate::supplies::limited::read_whole;
 
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
 const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(15 * 60);
@@ -19,7 +19,7 @@ const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(15 * 60);
 const BAR: usize = 20;
 
 /// Returns the file `name` below the URL `folder`, or why that failed. This blocks.
-pub(super) fn download(folder: &str, name: &str, limit: u64) -> Result<Vec<u8>, String> {
+pub(super) fn download(folder: &str, name: &str) -> Result<Vec<u8>, String> {
     let url = format!("{folder}/{name}");
     let failed = |error: &dyn std::fmt::Display| format!("`{url}`: {error}");
     let line = AwaitedGuard::new(name);
@@ -27,7 +27,7 @@ pub(super) fn download(folder: &str, name: &str, limit: u64) -> Result<Vec<u8>, 
 
     let total = body.content_length().and_then(|total| total.try_into().ok());
     let body = ProgressReader { source: body.into_reader(), name, done: 0, total, line };
-    read_whole(body, limit).map_err(|error| failed(&error))
+    Input::Release.read(body).map_err(|error| failed(&error))
 }
 
 /// Trusts the system's CAs, and follows no redirect from https to http.

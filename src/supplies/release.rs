@@ -8,18 +8,16 @@ use std::path::{Path, PathBuf};
 use flate2::read::GzDecoder;
 
 use crate::base::finding::{Code, Finding};
+use crate::base::input::{Input, decode};
 use crate::base::state_folder::cache_folder;
 use crate::base::text::sha256;
 use crate::base::version::Version;
 use crate::plan::provisioning::PROGRAMS;
 use crate::supplies::download::download;
-use crate::supplies::limited::{read_file, read_whole};
+use crate::supplies::read_file;
 use crate::topology::Install;
 
 const DIGESTS: &str = "SHA256SUMS";
-
-/// The largest archive, and the largest program in one. etcd's have about 25 MiB.
-pub(crate) const LARGEST: u64 = 256 << 20;
 
 /// One version of etcd for one CPU.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -78,7 +76,7 @@ impl Release {
         let of_version = folder.join(format!("v{}", self.version));
         let folder = if of_version.join(self.archive()).is_file() { &of_version } else { folder };
         let read = |name: &str| {
-            read_file(&folder.join(name), LARGEST)
+            read_file(&folder.join(name), Input::Release)
                 .map_err(|error| format!("cannot read `{name}`: {error}"))
         };
         let archive = read(&self.archive())?;
@@ -93,8 +91,8 @@ impl Release {
             return Ok(archive);
         }
 
-        let digests = download(&url, DIGESTS, LARGEST)?;
-        let archive = download(&url, &self.archive(), LARGEST)?;
+        let digests = download(&url, DIGESTS)?;
+        let archive = download(&url, &self.archive())?;
         self.verify(&archive, &digests)?;
         // Without a cache, the next command only downloads the archive again.
         let _ =
@@ -103,11 +101,8 @@ impl Release {
     }
 
     fn verify(&self, archive: &[u8], digests: &[u8]) -> Result<(), String> {
-        let (name, digests) = (self.archive(), String::from_utf8_lossy(digests));
-        let lines = digests
-            .trim_start_matches('\u{feff}')
-            .lines()
-            .filter_map(|line| line.trim().split_once(char::is_whitespace));
+        let (name, digests) = (self.archive(), decode(digests).text);
+        let lines = digests.lines().filter_map(|line| line.trim().split_once(char::is_whitespace));
         // `sha256sum` may add a `*`, and repeats the path that it was given.
         let mut own = lines
             .filter(|(_, file)| file.rsplit(['/', '*', ' ', '\t']).next() == Some(&name))
@@ -132,7 +127,7 @@ impl Release {
                     .into_iter()
                     .find(|name| path.ends_with(Path::new(&self.name()).join(name)));
                 if let Some(name) = name.filter(|_| file.size() > 0) {
-                    programs.insert(name, read_whole(file, LARGEST)?.into());
+                    programs.insert(name, Input::Release.read(file)?.into());
                 }
             }
             Ok(programs)

@@ -4,6 +4,7 @@
 
 use serde_json::{Value, json};
 
+use crate::base::input::decode;
 use crate::topology::deserialize::driver_kind;
 
 /// The `apiVersion` of the first format, which every loaded topology has.
@@ -12,6 +13,9 @@ pub(super) const V2: &str = "etcdplan/v2";
 
 /// The hint for an unknown version.
 pub(super) const USE_NEWEST: &str = "write `apiVersion: etcdplan/v2`";
+
+/// How the `apiVersion` line of every format begins, after [`bare`].
+const BARE_LINE: &str = "apiversion:etcdplan/v";
 
 /// The version that a file states. The versions of the files that it extends have no effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,6 +47,24 @@ pub(super) fn normalize(file: &mut Value) {
     if policy.remove("refresh").map_or(has_ssh_driver, |refresh| refresh == true) {
         policy.insert("refresh".to_owned(), Value::Bool(true));
     }
+}
+
+/// Whether a file, which may be invalid YAML, has our `apiVersion` outside of comments.
+pub(crate) fn is_in(file: &[u8]) -> bool {
+    decode(file).text.split(['\n', '\r']).map(bare).collect::<String>().contains(BARE_LINE)
+}
+
+/// Like [`is_in`], but not as part of a script or of another document that only contains a topology.
+pub(super) fn is_top_level_in(file: &[u8]) -> bool {
+    let is_own = |line: &str| !line.starts_with([' ', '\t']) && bare(line).starts_with(BARE_LINE);
+    decode(file).text.lines().any(is_own)
+}
+
+/// Returns a line in lower case, without its comment, spaces and quotes.
+fn bare(line: &str) -> String {
+    let before_comment = line.chars().take_while(|character| *character != '#');
+    let is_kept = |character: &char| character.is_ascii_graphic() && !"\"'".contains(*character);
+    before_comment.filter(is_kept).map(|character| character.to_ascii_lowercase()).collect()
 }
 
 #[cfg(test)]

@@ -82,9 +82,7 @@ fn report_and_repair(
     let near = nearest(word, quoted);
     let hint = match near {
         Some(near) => format!("did you mean `{near}`?"),
-        None if is_member(parent) && problem.starts_with("unknown field") => {
-            format!("expected {}", expected.replacen("`name`", "`name`, `address`", 1))
-        }
+        None if problem.starts_with("unknown field") => all_fields(parent, expected),
         None => format!("expected {expected}"),
     };
 
@@ -158,6 +156,16 @@ fn report_and_add_field(
         fields.insert(name.to_owned(), serde_yaml::from_str(&example(name, scheme)).ok()?);
     }
     Some(())
+}
+
+/// Adds the field that serde never sees to its list of `expected` ones: it is expanded before the file is deserialized.
+fn all_fields(section: &str, expected: &str) -> String {
+    let expected = match section {
+        "" => expected.replacen("`apiVersion`", "`apiVersion`, `extends`", 1),
+        _ if is_member(section) => expected.replacen("`name`", "`name`, `address`", 1),
+        _ => expected.to_owned(),
+    };
+    format!("expected {expected}")
 }
 
 /// Whether a JSON pointer leads to an entry of `members`.

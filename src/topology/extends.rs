@@ -9,6 +9,7 @@ use std::path::Path;
 use serde_json::{Value, json};
 
 use crate::base::finding::{Code, Finding};
+use crate::base::input::Input;
 use crate::base::spelling::nearest;
 use crate::topology::api_version::{self, USE_NEWEST, V1, V2};
 use crate::topology::deserialize::driver_kind;
@@ -69,7 +70,7 @@ impl ExtendsChain<'_> {
 
         let file = path.to_string_lossy();
         self.check_for_cycle(&file).map_err(at_extends)?;
-        let bytes = self.files.read(path, parse::SIZE_LIMIT + 1).map_err(at_extends)?;
+        let bytes = self.files.read(path, Input::Topology).map_err(at_extends)?;
 
         let source = parse::source(&file, &bytes);
         let parsed = source.clone().map_err(Vec::from);
@@ -77,7 +78,7 @@ impl ExtendsChain<'_> {
         // `extends` can name any file on this machine, such as a script or a secret that only contains a topology.
         let is_topology = match parsed.as_ref().ok().and_then(ParsedFile::api_version) {
             Some(version) => version.starts_with("etcdplan/v"),
-            None => paths::is_yaml(path) && parse::has_top_level_api_version(&bytes),
+            None => paths::is_yaml(path) && api_version::is_top_level_in(&bytes),
         };
         if !is_topology {
             let error = Code::NotATopologyFile.error(format!("`{file}` is not a topology file"));

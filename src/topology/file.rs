@@ -16,8 +16,7 @@ pub struct TopologyFile {
     pub source: Source,
     /// The desired state of the cluster.
     pub topology: Topology,
-    /// Warnings about the file, and violations of its voter policy. Those violations block a change, but not a command
-    /// that only reads or recovers.
+    /// Warnings about the file, and the errors that block a change, but not a command that only reads or recovers.
     pub warnings: Vec<Finding>,
     /// What this file did not compare before 0.8, if it is `etcdplan/v1`.
     pub uncompared_settings: Option<UncomparedSettings>,

@@ -5,6 +5,7 @@ use std::path::Path;
 use serde_json::Value;
 
 use crate::base::finding::{Code, Finding, Severity};
+use crate::base::input::Input;
 use crate::base::text::sha256;
 use crate::topology::api_version::ApiVersion;
 use crate::topology::extends::{self, ExtendsChain};
@@ -20,8 +21,10 @@ use crate::topology::{
 
 const MAX_FINDINGS: usize = 100;
 
-/// The codes for violations of the voter policy: an even number of voters, and voters not spread over zones.
-const VOTER_POLICY: &[Code] = &[Code::EvenVoterCount, Code::ZoneSpreadRequired];
+/// The errors that block only changes: an even number of voters, voters not spread over zones, and a variable with
+/// several lines.
+const BLOCK_ONLY_CHANGES: &[Code] =
+    &[Code::EvenVoterCount, Code::ZoneSpreadRequired, Code::InvalidSettingInFile];
 
 impl TopologyFile {
     fn within_policy(self) -> Result<Self, Vec<Finding>> {
@@ -29,7 +32,7 @@ impl TopologyFile {
     }
 }
 
-/// Fails if a loaded file's findings include an error, which can only be a violation of the voter policy.
+/// Fails if a loaded file's findings include an error, which can only be one that blocks changes.
 pub(crate) fn check_policy(findings: &[Finding]) -> Result<(), Vec<Finding>> {
     let is_violated = findings.iter().any(|finding| finding.severity != Severity::Warning);
     if is_violated { Err(findings.to_vec()) } else { Ok(()) }
@@ -58,7 +61,7 @@ impl<C> TopologyContents<C> {
 struct NoFiles;
 
 impl SharedFiles for NoFiles {
-    fn read(&mut self, _path: &Path, _limit: usize) -> Result<Vec<u8>, Finding> {
+    fn read(&mut self, _path: &Path, _input: Input) -> Result<Vec<u8>, Finding> {
         Err(Code::CannotReadFile.error("this file cannot have `extends`"))
     }
 
@@ -72,22 +75,25 @@ pub fn load(file: &str, bytes: &[u8]) -> Result<TopologyFile, Vec<Finding>> {
     load_file(file, bytes, &mut NoFiles)?.cluster(file)?.within_policy()
 }
 
-/// Loads and validates a topology file, following `extends` through `files`. Violations of the voter policy in a
-/// cluster's file are returned among its warnings.
+/// Loads and validates a topology file, following `extends` through `files`. In a cluster's file, the errors that
+/// block only changes are returned among the warnings.
 pub(crate) fn load_file(
     file: &str,
     bytes: &[u8],
     files: &mut dyn SharedFiles,
 ) -> Result<TopologyContents<TopologyFile>, Vec<Finding>> {
+    let loaded = parse::source(file, bytes).map_err(Vec::from);
+    let loaded = loaded.and_then(|source| load_source(&source, files));
     // An untrusted symlink may point to a secret, so never quote a file that is not a topology file.
-    let is_mentioned = bytes.windows(10).any(|part| part == b"etcdplan/v");
-    let loaded = is_mentioned.then(|| load_source(&parse::source(file, bytes)?, files));
-    loaded.filter(|loaded| loaded.is_ok() || parse::has_api_version(bytes)).unwrap_or_else(|| {
-        Err(Code::NotATopologyFile.error(format!("`{file}` is not a topology file"))
-            .help("begin the file with `apiVersion: etcdplan/v2`, followed by `cluster` and `members`")
-            .help("`etcdplan adopt` writes one from a running cluster")
-            .into())
-    })
+    if loaded.is_ok() || api_version::is_in(bytes) {
+        return loaded;
+    }
+
+    Err(Code::NotATopologyFile
+        .error(format!("`{file}` is not a topology file"))
+        .help("begin the file with `apiVersion: etcdplan/v2`, followed by `cluster` and `members`")
+        .help("`etcdplan adopt` writes one from a running cluster")
+        .into())
 }
 
 /// Returns the error for a shared file where a cluster's file is needed.
@@ -181,7 +187,8 @@ fn validated(
     let uncompared_settings = uncompared_settings::of(&values, version, &findings);
     let topology = read(values, version, &mut findings);
 
-    let blocks = |it: &Finding| it.severity != Severity::Warning && !it.is_any_of(VOTER_POLICY);
+    let blocks =
+        |it: &Finding| it.severity != Severity::Warning && !it.is_any_of(BLOCK_ONLY_CHANGES);
     let is_valid = !findings.list.iter().any(blocks);
     let list = in_order(findings.list);
     match topology {

@@ -6,16 +6,11 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use crate::base::finding::{Code, Finding};
+use crate::base::input::{Decoded, Input, decode};
 use crate::topology::findings::TopologyFindings;
 use crate::topology::paste_errors;
 use crate::topology::source::SourceText;
 use crate::topology::yaml_positions::{MAX_EXPANDED_SIZE, PositionTree};
-
-/// The maximum size of a topology file, in bytes.
-pub(super) const SIZE_LIMIT: usize = 1 << 20;
-
-/// The start of a topology file's `apiVersion` line, in lower case and without spaces and quotes.
-const API_VERSION: &str = "apiversion:etcdplan/v";
 
 /// A file whose values are not validated yet.
 pub(super) struct ParsedFile {
@@ -32,30 +27,18 @@ impl ParsedFile {
     }
 }
 
-/// Whether a text, which may be invalid YAML, has our `apiVersion` outside of comments.
-pub(super) fn has_api_version(bytes: &[u8]) -> bool {
-    let text = String::from_utf8_lossy(bytes);
-    text.split(['\n', '\r']).map(bare).collect::<String>().contains(API_VERSION)
-}
-
-/// Whether a text has etcdplan's `apiVersion` at the start of a line.
-pub(super) fn has_top_level_api_version(bytes: &[u8]) -> bool {
-    let text = String::from_utf8_lossy(bytes);
-    text.lines().any(|line| !line.starts_with([' ', '\t']) && bare(line).starts_with(API_VERSION))
-}
-
-/// Decodes a file's bytes as text. Fails if the file is too large, is not UTF-8, or has an unusual line break.
+/// Decodes a file's bytes as text. Fails if the file is too large, is not text, or has an unusual line break.
 pub(super) fn source(file: &str, bytes: &[u8]) -> Result<SourceText, Finding> {
-    let source = SourceText::new(file, &String::from_utf8_lossy(bytes));
-    if bytes.len() > SIZE_LIMIT {
-        let (message, help) = (format!("`{file}` is larger than 1 MiB"), "name the topology file");
-        return Err(source.finding(Code::FileTooLarge, None, message, help));
+    if u64::try_from(bytes.len()).is_ok_and(|length| length > Input::Topology.limit()) {
+        return Err(Input::Topology.too_large(file));
     }
 
-    let text = str::from_utf8(bytes).map_err(|error| {
-        let at = error.valid_up_to();
-        source.finding(Code::NotUtf8, Some(at..at), "invalid UTF-8", "save it as UTF-8")
-    })?;
+    let Decoded { text, is_valid } = decode(bytes);
+    let source = SourceText::new(file, &text);
+    if !is_valid {
+        let at = text.find(char::REPLACEMENT_CHARACTER).map(|at| at..at);
+        return Err(source.finding(Code::NotUtf8, at, "invalid UTF-8", "save it as UTF-8"));
+    }
 
     // These characters are line breaks in YAML 1.1 but not in YAML 1.2, so the two parsers would disagree.
     match text.find(['\u{85}', '\u{2028}', '\u{2029}']) {
@@ -92,13 +75,6 @@ pub(super) fn parse(
     }
 }
 
-/// Returns a line in lower case, without its comment, spaces and quotes.
-fn bare(line: &str) -> String {
-    let before_comment = line.chars().take_while(|character| *character != '#');
-    let is_kept = |character: &char| character.is_ascii_graphic() && !"\"'".contains(*character);
-    before_comment.filter(is_kept).map(|character| character.to_ascii_lowercase()).collect()
-}
-
 /// Reads syntax that only libyaml tolerates, such as `[sh, -]` or `[a]# note`. The first release parsed only with
 /// libyaml, and so accepted such files.
 fn lenient(text: &str) -> Option<Value> {
@@ -115,14 +91,13 @@ fn lenient(text: &str) -> Option<Value> {
     }
 
     // Unlike `serde_json::Value`, this type rejects duplicate keys.
-    let values: serde_yaml::Value =
-        serde_yaml::from_str(text.trim_start_matches('\u{feff}')).ok()?;
+    let values: serde_yaml::Value = serde_yaml::from_str(text).ok()?;
     serde_yaml::from_value(values).ok().filter(Value::is_object)
 }
 
 fn values(source: &SourceText, findings: &mut TopologyFindings) -> Option<Value> {
     let text = source.text();
-    match serde_yaml::from_str(text.trim_start_matches('\u{feff}')) {
+    match serde_yaml::from_str(text) {
         Ok(values @ Value::Object(_)) => Some(with_variables_as_written(values, text)),
         Ok(_) => {
             let help = "begin the file with `apiVersion: etcdplan/v2`, followed by `cluster` and `members`";
@@ -156,7 +131,7 @@ fn with_variables_as_written(mut values: Value, text: &str) -> Value {
         env: Option<BTreeMap<String, Option<String>>>,
     }
 
-    let file: Part = serde_yaml::from_str(text.trim_start_matches('\u{feff}')).unwrap_or_default();
+    let file: Part = serde_yaml::from_str(text).unwrap_or_default();
     let members = file
         .members
         .into_iter()

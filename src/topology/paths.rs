@@ -7,6 +7,7 @@ use std::path::{Component, Path, PathBuf};
 use serde_json::Value;
 
 use crate::base::finding::Finding;
+use crate::base::input::Input;
 use crate::topology::install::is_url;
 
 /// The fields that name a file or a directory on the machine where etcdplan runs.
@@ -32,8 +33,7 @@ const PROGRAM_SECTIONS: [&str; 2] = ["/driver/exec", "/hooks"];
 
 /// Access to the files that `extends` and `tls` name.
 pub(crate) trait SharedFiles {
-    /// Reads up to `limit` bytes of a file.
-    fn read(&mut self, path: &Path, limit: usize) -> Result<Vec<u8>, Finding>;
+    fn read(&mut self, path: &Path, input: Input) -> Result<Vec<u8>, Finding>;
 
     /// Whether a directory is a symbolic link, in which case `name/..` cannot be simplified.
     fn is_link(&self, folder: &Path) -> bool;

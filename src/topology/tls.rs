@@ -7,11 +7,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::base::amount::TimeSpan;
+use crate::base::input::{Input, decode};
 use crate::topology::SharedFiles;
 use crate::topology::paths::shortened;
-
-/// The size up to which a CA file is read.
-const LARGEST_CA_FILE: usize = 1 << 20;
 
 /// Lets etcdplan issue and renew the members' certificates. Paths are relative to this file.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
@@ -89,8 +87,8 @@ impl Tls {
         for Authority { ca, trust, .. } in TlsSide::BOTH.map(|side| self.authority(side)) {
             for path in [ca].into_iter().chain(trust).filter(|path| seen.insert(path.clone())) {
                 let file = shortened(Path::new(""), &folder.join(&path), files);
-                let bytes = files.read(&file, LARGEST_CA_FILE).unwrap_or_default();
-                let mut blocks = pem::parse_many(bytes).unwrap_or_default();
+                let bytes = files.read(&file, Input::Credentials).unwrap_or_default();
+                let mut blocks = pem::parse_many(&*decode(&bytes).text).unwrap_or_default();
                 blocks.retain(|block| block.tag() == "CERTIFICATE");
                 if !blocks.is_empty() {
                     self.certificates.insert(path, pem::encode_many(&blocks));

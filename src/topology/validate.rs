@@ -242,7 +242,11 @@ fn environment(
         env.iter().filter(|(name, value)| !value.is_empty() && identity(name).is_none())
     {
         let (key, at) = (SettingName::from_variable(name), format!("{at}/env/{}", escaped(name)));
-        if let Some(SettingMistake { problem, remedy }) = SettingMistake::in_name(&key) {
+        if value.lines().count() > 1 {
+            let help = "write it on one line, or put it into a file and set its path";
+            let message = format!("the value of `{name}` has several lines");
+            out.report(Code::InvalidSettingInFile, [&format!("{at}#")], message, help);
+        } else if let Some(SettingMistake { problem, remedy }) = SettingMistake::in_name(&key) {
             out.report(Code::UnknownSettingInFile, [&format!("{at}#")], problem, remedy);
         } else if let Some(SettingMistake { problem, remedy }) =
             SettingMistake::in_value(&key, value, file.cluster.version)

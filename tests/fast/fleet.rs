@@ -120,7 +120,6 @@ fn a_list_in_another_form_is_refused() {
         "dev/eu.yaml",
         "eu.yaml\0gone.txt\0",
         "../dev/eu.yaml",
-        "a\0l\0l\0/\0d\0e\0v\0",
     ] {
         write(&desk, "list", list);
         assert!(
@@ -165,6 +164,8 @@ fn only_touched_clusters_are_planned() {
         ("gone file.txt\nall/a, b.yaml\nold/all/dev/eu.yaml\nA note\n[id].tsx\n/gone/eu.yaml", ""),
         ("odd\n\"name\"\\\0copy of all/shared.yaml\0", ""),
         ("M\0all/dev/eu.yaml\0", "dev-eu"),
+        // UTF-16 without its mark lists `/`, which skips no cluster.
+        ("a\0l\0l\0/\0d\0e\0v\0", "dev-eu prod-eu prod-us"),
     ] {
         let plans = planned("", list);
         let names: Vec<_> = plans.iter().map(|plan| &*plan.topology.cluster.name).collect();

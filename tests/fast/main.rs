@@ -39,6 +39,7 @@ mod fleet;
 mod format1;
 mod host_differences;
 mod host_settings;
+mod inputs;
 mod jobs;
 mod laws;
 mod layers;

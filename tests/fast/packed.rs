@@ -78,6 +78,19 @@ fn an_archive_holds_one_backup() {
 }
 
 #[test]
+fn an_archive_with_far_more_than_a_backup_is_refused() {
+    let padded = [gzip(&database()), gzip(&vec![0; 1 << 20]).repeat(1000)].concat();
+    let refusal = read(&padded).unwrap_err().to_string();
+    assert!(refusal.contains("follow the end of its database"), "{refusal}");
+
+    let mut header = tar::Header::new_gnu();
+    header.set_size(5 << 30);
+    header.set_cksum();
+    let refusal = read(&[header.as_bytes(), &[0; 1 << 20][..]].concat()).unwrap_err().to_string();
+    assert!(refusal.contains("more than 4 GiB"), "{refusal}");
+}
+
+#[test]
 fn kubespray_backups_stand_for_their_snapshot() {
     let snapshot = database();
     let digest = read(&snapshot).unwrap().sha256;

@@ -9,6 +9,7 @@ use tempfile::NamedTempFile;
 
 use super::{is_descriptor, is_plan, read, unwritable};
 use crate::base::finding::{Code, Finding};
+use crate::base::input::Input;
 use crate::base::json;
 use crate::plan::Plan;
 
@@ -69,7 +70,8 @@ pub(in crate::cli) fn replace(path: &Path, text: &str, mode: u32) -> Result<(), 
 
 /// Whether a file is safe to overwrite: it is empty, or an earlier plan.
 fn is_replaceable(path: &Path) -> bool {
-    !is_descriptor(path) && read(path).is_ok_and(|bytes| bytes.is_empty() || is_plan(&bytes))
+    !is_descriptor(path)
+        && read(path, Input::Document).is_ok_and(|bytes| bytes.is_empty() || is_plan(&bytes))
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use crate::base::finding::{Code, Finding};
+use crate::base::input::{Input, decode};
 use crate::cli::file;
 use crate::cli::fleet::FleetFile;
 use crate::cli::fleet::paths::{PathPositions, in_resolved_folder, resolved};
@@ -27,8 +28,9 @@ impl RolloutOrder {
         for folder in resolved(path).ancestors() {
             let file = folder.join(NAME);
             if file.is_file() {
-                let text = String::from_utf8_lossy(&file::read(&file)?).into_owned();
-                let lines = text.trim_start_matches('\u{feff}').lines().map(str::trim);
+                let bytes = file::read(&file, Input::PathList)?;
+                let text = decode(&bytes).text;
+                let lines = text.lines().map(str::trim);
                 let lines = lines.filter(|line| !line.is_empty() && !line.starts_with('#'));
                 let paths = lines.map(|line| in_resolved_folder(&folder.join(line))).collect();
                 return Ok(Some(Self::new(file, paths)));
@@ -52,11 +54,21 @@ impl RolloutOrder {
         }
 
         let message = format!("{} is missing from the rollout order", code(file.path.display()));
-        let here = resolved(".".as_ref());
-        let order = code(self.file.strip_prefix(here).unwrap_or(&self.file).display());
         Err(Code::RolloutOrderUndefined
             .error(message)
-            .help(format!("add the file or its directory to {order}")))
+            .help(format!("add the file or its directory to {}", from_here(&self.file))))
+    }
+
+    /// Fails if an entry names nothing. The file that it meant would get the position of a later directory.
+    pub(super) fn check_entries_exist(&self) -> Result<(), Finding> {
+        let Some(missing) = self.paths.iter().find(|path| path.symlink_metadata().is_err()) else {
+            return Ok(());
+        };
+        let message =
+            format!("the rollout order lists {}, which does not exist", from_here(missing));
+        Err(Code::RolloutOrderUndefined
+            .error(message)
+            .help(format!("correct or delete that line in {}", from_here(&self.file))))
     }
 
     /// Builds the error for subdirectories without an order file. Sorting them by name would put `prod` before
@@ -76,4 +88,9 @@ impl RolloutOrder {
             entries.flat_map(|(index, path)| [(index, path.clone()), (index, resolved(path))]);
         Self { file, positions: PathPositions::new(spellings), paths }
     }
+}
+
+/// Formats a resolved path as code, relative to the working directory if it is below that.
+fn from_here(path: &Path) -> String {
+    code(path.strip_prefix(resolved(".".as_ref())).unwrap_or(path).display())
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::absolute;
 
 use crate::base::finding::{Finding, Severity};
+use crate::base::input::Input;
 use crate::cli::args::RecoveryFlags;
 use crate::cli::backup::parsed_name::exact_time;
 use crate::cli::backup::verify::read_back;
@@ -70,7 +71,10 @@ impl RecoveryRequest {
         let mut by_hand = BTreeMap::new();
         for (name, path) in &flags.disk {
             let name = Name::from(name.as_str());
-            by_hand.insert(name.clone(), Inspection::from_json(&name, &file::text(path)?)?);
+            by_hand.insert(
+                name.clone(),
+                Inspection::from_json(&name, &file::text(path, Input::Document)?)?,
+            );
         }
 
         let file = wanted.file.for_recovery();

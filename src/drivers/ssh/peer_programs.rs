@@ -8,10 +8,11 @@ use std::time::Duration;
 use tokio::sync::Mutex;
 
 use crate::base::finding::{Code, Finding};
+use crate::base::input::Input;
 use crate::drivers::script::quote;
 use crate::drivers::ssh::script_runner::SshClient;
 use crate::plan::provisioning::{Binaries, PROGRAMS};
-use crate::supplies::release::{LARGEST, Programs};
+use crate::supplies::release::Programs;
 
 /// How long a host may send nothing.
 const SILENCE: Duration = Duration::from_secs(60);
@@ -68,8 +69,10 @@ async fn read(
             .await?
             .lines()
             .await?;
-        let Some(size) =
-            size.last().and_then(|size| size.parse::<u64>().ok()).filter(|size| *size <= LARGEST)
+        let Some(size) = size
+            .last()
+            .and_then(|size| size.parse::<u64>().ok())
+            .filter(|size| *size <= Input::Release.limit())
         else {
             continue;
         };

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Display};
-use std::fs;
+use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -12,6 +12,7 @@ use rustls::sign::{CertifiedKey, SigningKey};
 use x509_parser::parse_x509_certificate;
 
 use crate::base::finding::{Code, Finding};
+use crate::base::input::{Input, decode};
 use crate::base::p521;
 
 const DAMAGED: &str = "its PEM text is damaged";
@@ -33,10 +34,10 @@ impl PemFiles {
         file: &Path,
     ) -> Result<Vec<CertificateDer<'static>>, Finding> {
         let text = self.read(file)?;
-        let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&text).collect();
+        let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(text.as_bytes()).collect();
         match found {
             Ok(found) if !found.is_empty() => Ok(found),
-            Ok(_) if has(&text, "PRIVATE KEY-----") => {
+            Ok(_) if text.contains("PRIVATE KEY-----") => {
                 Err(mixed_up(file, "a key, and no certificate"))
             }
             Ok(_) => Err(unusable(file, "it has no certificate")),
@@ -66,11 +67,12 @@ impl PemFiles {
         Ok(CertifiedKey::new(chain, secret))
     }
 
-    fn read(&self, file: &Path) -> Result<Vec<u8>, Finding> {
-        match self.0.get(file) {
-            Some(text) => Ok(text.clone()),
-            None => fs::read(file).map_err(|error| unusable(file, error)),
-        }
+    fn read(&self, file: &Path) -> Result<String, Finding> {
+        let bytes = match self.0.get(file) {
+            Some(bytes) => Ok(bytes.clone()),
+            None => File::open(file).and_then(|opened| Input::Credentials.read(opened)),
+        };
+        Ok(decode(&bytes.map_err(|error| unusable(file, error))?).text.into_owned())
     }
 }
 
@@ -80,10 +82,10 @@ impl fmt::Debug for PemFiles {
     }
 }
 
-fn private_key(file: &Path, text: &[u8]) -> Result<Arc<dyn SigningKey>, Finding> {
+fn private_key(file: &Path, text: &str) -> Result<Arc<dyn SigningKey>, Finding> {
     let path = file.display();
     // PKCS #8, and OpenSSL's older format.
-    if has(text, "BEGIN ENCRYPTED PRIVATE KEY") || has(text, "Proc-Type: 4,ENCRYPTED") {
+    if text.contains("BEGIN ENCRYPTED PRIVATE KEY") || text.contains("Proc-Type: 4,ENCRYPTED") {
         return Err(Code::EncryptedPrivateKey
             .error(format!("the key `{path}` is encrypted"))
             .help(format!(
@@ -91,8 +93,8 @@ fn private_key(file: &Path, text: &[u8]) -> Result<Arc<dyn SigningKey>, Finding>
             )));
     }
 
-    let der = PrivateKeyDer::from_pem_slice(text).map_err(|error| match error {
-        pem::Error::NoItemsFound if has(text, "BEGIN CERTIFICATE") => {
+    let der = PrivateKeyDer::from_pem_slice(text.as_bytes()).map_err(|error| match error {
+        pem::Error::NoItemsFound if text.contains("BEGIN CERTIFICATE") => {
             mixed_up(file, "a certificate, and no key")
         }
         pem::Error::NoItemsFound => unusable(file, "it has no private key"),
@@ -104,10 +106,6 @@ fn private_key(file: &Path, text: &[u8]) -> Result<Arc<dyn SigningKey>, Finding>
             .error(format!("the key `{path}` is of an unsupported kind or size"))
             .help(format!("use {}", p521::SUPPORTED_KEYS))
     })
-}
-
-fn has(text: &[u8], marker: &str) -> bool {
-    String::from_utf8_lossy(text).contains(marker)
 }
 
 fn mixed_up(file: &Path, contents: &str) -> Finding {

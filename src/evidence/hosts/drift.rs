@@ -156,7 +156,7 @@ pub(crate) fn variables(entry: &MemberSpec) -> SettingValues {
             value = with_listen_address(&value, entry);
         }
         let value = value.replace("${address}", entry.address());
-        // A line break would start another setting.
+        // A line break would start another setting. Only a recovery accepts a value with several lines.
         (SettingName::from_variable(name), value.lines().collect::<Vec<_>>().join(" "))
     });
     variables.collect()

@@ -36,14 +36,6 @@ pub(super) struct TopologyPaths {
     working_directory: PathBuf,
 }
 
-/// Whether the bytes begin with UTF-16's byte order mark, or with ASCII letters in that encoding.
-pub(super) fn is_utf16(bytes: &[u8]) -> bool {
-    let alternates = |start: &[u8; 12]| start.windows(2).all(|pair| pair.contains(&0));
-    bytes.starts_with(b"\xff\xfe")
-        || bytes.starts_with(b"\xfe\xff")
-        || bytes.first_chunk().is_some_and(alternates)
-}
-
 impl TopologyPaths {
     pub(super) fn new(fleet: &Fleet) -> Self {
         let working_directory = resolved(".".as_ref());
