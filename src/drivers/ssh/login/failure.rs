@@ -13,8 +13,8 @@ struct KnownLoginFailure {
     help: fn(login: &str) -> Hint,
 }
 
-/// The known failures of ssh. The first match wins.
-const OF_SSH: [KnownLoginFailure; 7] = [
+/// The known failures of ssh. The first match wins. A host's banner is among the lines, so no sign is a common phrase.
+const OF_SSH: [KnownLoginFailure; 9] = [
     KnownLoginFailure {
         signs: &["Can't open user config file"],
         problem: "ssh cannot read its configuration file",
@@ -40,7 +40,7 @@ const OF_SSH: [KnownLoginFailure; 7] = [
         help: |login| format!("check whether sshd is running: `ssh -v {login}`").into(),
     },
     KnownLoginFailure {
-        signs: &["timed out", "No route to host"],
+        signs: &["Connection timed out", "Operation timed out", "No route to host"],
         problem: "it does not answer",
         help: |_| StockHint::CheckHostIsUp.into(),
     },
@@ -51,6 +51,21 @@ const OF_SSH: [KnownLoginFailure; 7] = [
             format!(
                 "if it is behind a jump host, give it a `ProxyJump` in your ssh configuration, and try `ssh {login}`"
             ).into()
+        },
+    },
+    KnownLoginFailure {
+        signs: &[NO_COMMON_ALGORITHM],
+        problem: "its sshd and this ssh have no algorithm in common",
+        help: |login| {
+            format!("allow one of its algorithms in your ssh configuration, and try `ssh {login}`")
+                .into()
+        },
+    },
+    KnownLoginFailure {
+        signs: &["Too many authentication failures"],
+        problem: "it ends the login before ssh has tried all of your keys",
+        help: |_| {
+            "name its key in your ssh configuration: `IdentityFile`, `IdentitiesOnly yes`".into()
         },
     },
     KnownLoginFailure {
@@ -93,8 +108,23 @@ const NEEDS_PASSWORD: [&str; 2] = ["a password is required", "authentication is 
 const REJECTS_PASSWORD: [&str; 4] =
     ["incorrect password", "try again", "uthentication fail", "authentication attempts"];
 
-/// The messages of ssh when its jump host or proxy ends the connection.
-const PROXY_FAILS: [&str; 2] = ["kex_exchange_identification", "UNKNOWN port 65535"];
+const NO_COMMON_ALGORITHM: &str = "Unable to negotiate with ";
+
+/// The messages of ssh that only a running sshd causes.
+const SSHD_ANSWERS: [&str; 4] = [
+    "Permission denied (",
+    "Host key verification failed",
+    NO_COMMON_ALGORITHM,
+    "Received disconnect from ",
+];
+
+/// The messages of ssh when its jump host or proxy ends the connection. Behind one, ssh calls every host `UNKNOWN`.
+/// From OpenSSH 9.5, a closed connection gives only the second.
+const PROXY_FAILS: [&str; 3] = [
+    "kex_exchange_identification",
+    "Connection closed by UNKNOWN port 65535",
+    "Connection to UNKNOWN port 65535",
+];
 
 const ASKS: &str = "asks a question, which etcdplan cannot pass on";
 
@@ -139,8 +169,7 @@ pub(super) fn is_rejected(broken: &ShellFailure) -> bool {
 pub(super) fn has_answered(broken: &ShellFailure, to: &SshDestination) -> bool {
     match broken {
         ShellFailure::Ended { status: SSH_FAILED, stderr } => {
-            line_with(stderr, &["Permission denied (", "Host key verification failed"]).is_some()
-                && line_with(stderr, &PROXY_FAILS).is_none()
+            line_with(stderr, &SSHD_ANSWERS).is_some() && line_with(stderr, &PROXY_FAILS).is_none()
         }
         ShellFailure::Ended { .. } => true,
         // ssh gives up by itself if no sshd greets it, unless it goes through a master.
@@ -257,6 +286,34 @@ fn line_with<'a>(stderr: &'a [String], signs: &[&str]) -> Option<&'a String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::drivers::ssh::login::ssh_options::SshHostConfig;
+
+    /// The hosts have a banner, and the cases with a jump host say so in their title.
+    #[test]
+    fn the_output_of_openssh_shows_who_has_failed_and_whether_the_host_is_up() {
+        for case in include_str!("failures.txt").split("# OpenSSH_").skip(1) {
+            let (title, stderr) = case.split_once('\n').unwrap();
+            let (expected, is_up) = match title.split_once(": ").unwrap().1 {
+                "old algorithms" | "old algorithms behind a jump host" => ("no algorithm", true),
+                "too many keys" => ("all of your keys", true),
+                "wrong key" => ("none of your ssh keys", true),
+                _ => ("its jump host `jump` failed", false),
+            };
+            let jump = if title.contains("jump host") { "proxyjump jump" } else { "" };
+            let to = SshDestination {
+                host: "h1".to_owned(),
+                name: "h1".to_owned(),
+                arguments: Vec::new(),
+                shown: Vec::new(),
+                config: SshHostConfig::parse(jump),
+                _folder: None,
+            };
+            let stderr = stderr.lines().map(str::to_owned).collect();
+            let broken = ShellFailure::Ended { status: SSH_FAILED, stderr };
+            assert_eq!(has_answered(&broken, &to), is_up, "{title}");
+            assert!(to.explain(broken).message.as_str().contains(expected), "{title}");
+        }
+    }
 
     #[test]
     fn a_changed_host_key_is_verified_before_it_is_replaced() {

@@ -28,10 +28,8 @@ const UNTIL_INPUT_ENDS: &str = r#"unset TMOUT; exec 3<&0
 { trap '' HUP; read -r _ <&3; rm -rf -- "$0"; kill -s KILL 0; } &
 exec "$@" </dev/null 3<&-"#;
 
-/// The options that make ssh a master. They go first, because ssh uses the first value of an option. Log level `INFO`
-/// shows why a forwarding failed.
-const AS_MASTER: [&str; 4] =
-    ["-N", "-oControlMaster=yes", "-oControlPersist=no", "-oLogLevel=INFO"];
+/// The options that make ssh a master. They go first, because ssh uses the first value of an option.
+const AS_MASTER: [&str; 3] = ["-N", "-oControlMaster=yes", "-oControlPersist=no"];
 
 /// The name of the control socket in a master's directory.
 const SOCKET: &str = "socket";

@@ -19,12 +19,12 @@ const PROXIED_CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
 ///
 /// `BatchMode` makes ssh refuse where it would ask, also about a host key. `ControlMaster=no` still uses the user's
 /// master, and never makes one that would end with this process. Only the `ServerAlive` options end the wait for a host
-/// that loses its power during a script.
+/// that loses its power during a script. Below `INFO`, ssh does not say why a connection or a forwarding failed.
 const ALWAYS: [&str; 6] = [
     "BatchMode=yes",
     "ControlMaster=no",
     "ClearAllForwardings=yes",
-    "LogLevel=ERROR",
+    "LogLevel=INFO",
     "ServerAliveInterval=5",
     "ServerAliveCountMax=3",
 ];
@@ -54,7 +54,7 @@ impl SshHostConfig {
         ))
     }
 
-    fn parse(text: &str) -> Self {
+    pub(super) fn parse(text: &str) -> Self {
         let pairs = text.lines().filter_map(|line| line.split_once(' '));
         Self(pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect())
     }
