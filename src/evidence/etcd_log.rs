@@ -300,8 +300,8 @@ fn read_line(line: &str) -> EtcdLogLine {
         (None, Some((head, text))) if head.ends_with(" E") || head.ends_with(" W") => {
             (LogSeverity::Failure, text.to_owned())
         }
-        // etcd 3.4 logs this at the info level. Drop the timestamp, so that repetitions are recognized.
-        (None, Some((_, text))) if text.contains("rejected connection") => {
+        // Some errors are at the info level. Drop the timestamp, so that repetitions are recognized.
+        (None, Some((head, text))) if head.ends_with(" I") || head.ends_with(" N") => {
             (LogSeverity::Remark, text.to_owned())
         }
         _ => (LogSeverity::Remark, line.trim().to_owned()),

@@ -221,6 +221,15 @@ pub(crate) fn surroundings(layout: &Layout) {
     assert!(run(2, id) == container && process(2) != pid);
     operator::plan("--replace h2 --refresh", 0).mentions(&["W0581", "/notes"]);
 
+    println!("== a container of `compose run` is left");
+    run(2, "cd /opt/etcd && docker compose run --no-deps --entrypoint etcd etcd --version");
+    let pid = process(2);
+    apply("--restart h2", 0);
+    assert_ne!(process(2), pid);
+    run(2, "cd /opt/etcd && docker compose stop");
+    apply("--restart h2", 0);
+    run(2, "docker rm $(docker ps -aqf label=com.docker.compose.oneoff=True)");
+
     println!("== a user who cannot read the key");
     run(2, &format!("sed -i.old '0,/restart: always/s//&\\n    user: \"1001\"/' {}", layout.file));
     apply("--replace h2", 3).mentions(&["server.key", "the container's user"]);

@@ -17,6 +17,10 @@ container_events() {
     read -r id state restarts && [ "$restarts" != 0 ] || exit 0
     printf 'state %s\nrestarts %s\n' "$state" "$restarts"
     if [ "$ENGINE" = docker ]; then
+      # Docker keeps only the host's last 256 events, and each health check makes three. The log has the earlier starts.
+      ask_engine logs --timestamps --since "$3s" --tail $((LINES_READ * 10)) -- "$id" 2>&1 |
+        grep -aE '"msg":"Running: "|etcdmain: etcd Version: ' | tail -n 50 |
+        while read -r time _; do as_seconds logged-start "$time"; done
       set -- --since "$3s" --until 0s --format '{{.Action}} {{index .Actor.Attributes "exitCode"}} {{.Time}}'
     else
       set -- --since "$3s" --stream=false --format '{{.Status}} {{.ContainerExitCode}} {{json .Time}}'
@@ -48,7 +52,7 @@ pod_events() {
 
 # unit_log UNIT. Go's stack traces may come between a fatal error and the next start.
 unit_log() {
-  journalctl -q -a -o cat -n $((LINES_READ * 3)) --unit "$1" | messages
+  journal 0 -n $((LINES_READ * 3)) --unit "$1" | messages
 }
 
 # container_log ENGINE CONTAINER

@@ -11,6 +11,24 @@ messages() {
     tail -n $LINES_SENT | cut -c -8000 | sed 's/^/log /'
 }
 
+# journal SINCE OPTION...: the messages since that time, in seconds. Before systemd 254, `--since` with `-n` gives the
+# oldest lines. etcd 3.4 puts its level and package into the journal's fields, so its usual format is rebuilt from them.
+journal() (
+  since=$(date -u -d "@$1" '+%F %T')
+  shift
+  TZ=UTC journalctl -q -a -o verbose "$@" | awk -v since="$since" '
+    function flush() {
+      if (package != "") text = time " " substr("CCCEWNID", priority + 1, 1) " | " package ": " text
+      if (text != "" && time >= since) print text
+      text = package = ""
+    }
+    /^[^ ]/ { flush(); time = $2 " " $3; next }
+    sub(/^    PRIORITY=/, "") { priority = $0; next }
+    sub(/^    PACKAGE=/, "") { package = $0; next }
+    sub(/^    MESSAGE=/, "") { text = $0 }
+    END { flush() }'
+)
+
 # as_seconds NAME DATE
 as_seconds() {
   [ -z "$2" ] || date -d "$2" "+$1 %s"
@@ -28,9 +46,9 @@ start_of_unit() {
   done
   id=$(property InvocationID)
   if [ -n "$id" ]; then
-    journalctl -q -a -o cat -n $LINES_READ "INVOCATION_ID=$id" + "_SYSTEMD_INVOCATION_ID=$id"
+    journal 0 -n $LINES_READ "INVOCATION_ID=$id" + "_SYSTEMD_INVOCATION_ID=$id"
   elif [ -n "$began" ]; then
-    journalctl -q -a -o cat -n $LINES_READ --unit "$UNIT" --since "@${began#* }"
+    journal "${began#* }" -n $LINES_READ --unit "$UNIT"
   fi | messages
   start_timeout
   [ "$(property ExecMainStatus)" = 9 ] || return 0
@@ -39,19 +57,18 @@ start_of_unit() {
 
 # Prints nothing unless a start has timed out since the files of UNIT were last edited. Those in /run end with this boot.
 start_timeout() (
-  events() { journalctl -q -b -o cat -n 200 "$@" _PID=1 "UNIT=$UNIT"; }
-  events | grep -qi 'start operation timed out' || exit 0
+  events() { journal "$1" -b -n 200 _PID=1 "UNIT=$UNIT"; }
+  events 0 | grep -qi 'start operation timed out' || exit 0
   set -- "$(property FragmentPath)"
   for file in $(property DropInPaths); do
     case $file in /run/*) ;; *) set -- "$@" "$file" ;; esac
   done
-  outcomes=$(events --since "@$(stat -L -c %Y "$@" | sort -n | tail -n 1)" |
+  outcomes=$(events "$(stat -L -c %Y "$@" | sort -n | tail -n 1)" |
     sed -n 's/.*[Ss]tart operation timed out.*/timeout/p; s/^Started .*/started/p')
   case $outcomes in *timeout*) ;; *) exit 0 ;; esac
   limit=$(sed -n 's/^ *Timeout\(Start\)\{0,1\}Sec *= *//p' "$@" | tail -n 1)
   [ -n "$limit" ] || limit=$(systemctl show --property DefaultTimeoutStartUSec | cut -d = -f 2)
   printf 'outcome %s\nlimit %s\n' "$(echo "$outcomes" | tail -n 1)" "$limit"
-  systemd-analyze timespan "$limit" | sed -n '2s/.*: /allowed /p'
   echo "took $(($(property ActiveEnterTimestampMonotonic) - $(property ExecMainStartTimestampMonotonic)))"
 )
 
@@ -80,7 +97,7 @@ start_of_pod() {
   pod=$(pod_name "$1")
   newest=$(find /var/log/pods -path "*_$pod*/etcd/*.log" -newer "$1" -printf '%T@ %p\n' | sort -n | tail -n 1)
   if [ -z "$newest" ]; then
-    journalctl -q -o cat -n 500 --unit kubelet --since "@$(stat -c %Y "$1")" | grep "^E.*${pod:-etcd}" | messages
+    journal "$(stat -c %Y "$1")" -n 500 --unit kubelet | grep "^E.*${pod:-etcd}" | messages
     return
   fi
   printf 'changed %s\n' "${newest%%.*}"

@@ -8,6 +8,11 @@ boot_id() {
   echo "$kernel $namespace $began"
 }
 
+# From systemd 255, a root that is prepared in /run/nextroot would get a soft reboot, which keeps the kernel and its id.
+full_reboot() {
+  SYSTEMCTL_SKIP_AUTO_SOFT_REBOOT=1 systemctl reboot
+}
+
 # While an inhibitor delays a shutdown, as the kubelet's does, only logind knows of it.
 is_shutting_down() {
   [ "$(systemctl is-system-running 2>/dev/null)" != stopping ] || return 0

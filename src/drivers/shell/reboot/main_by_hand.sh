@@ -14,4 +14,4 @@ for service in $needed; do
 done
 # The shutdown writes everything to the disks.
 trap - EXIT
-systemctl reboot
+full_reboot

@@ -7,7 +7,7 @@ running=$(processes)
 trap '' HUP PIPE TERM
 # The shutdown writes everything to the disks.
 trap - EXIT
-systemctl reboot
+full_reboot
 # A pod may outlive the network. Its clients would then wait on connections that nobody closes. During an
 # inhibitor's delay, the kubelet ends its pods itself.
 if [ "$UNIT" = none ] && [ "$(systemctl is-system-running)" = stopping ]; then

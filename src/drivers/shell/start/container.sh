@@ -59,10 +59,18 @@ compose_up() {
   # before it starts: from then on, the step counts as done.
   if [ -z "$before" ]; then set -- "$@" --no-start; else set -- "$@" --detach; fi
   told=$(project "$@" -- "$SERVICE" 2>&1) || { printf '%s\n' "$told" | tail -n 3 >&2 && return 1; }
-  CONTAINERS=$(project ps --all --quiet -- "$SERVICE" 2>/dev/null)
+  CONTAINERS=$(service_container)
   [ "$(restart_policy "$CONTAINERS")" != no ] || engine update --restart="$POLICY" "$CONTAINERS" >/dev/null
   # This starts a stopped container too. A running one that was just made needs nothing more.
   if [ -z "$before" ] || [ "$CONTAINERS" = "$old" ]; then engine restart "$CONTAINERS" >/dev/null; fi
+}
+
+# `compose ps` also lists what `compose run` has left of the service.
+service_container() {
+  for id in $(project ps --all --quiet -- "$SERVICE" 2>/dev/null); do
+    one_off=$(engine container inspect --format '{{index .Config.Labels "com.docker.compose.oneoff"}}' "$id") || continue
+    [ "$one_off" = True ] || echo "$id"
+  done
 }
 
 # The project's `.env` may set that variable, which would remove the containers of other files.

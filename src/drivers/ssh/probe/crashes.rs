@@ -14,6 +14,9 @@ use crate::evidence::hosts::{
 /// after the processes were listed.
 const PROBE_SECONDS: u64 = 10;
 
+/// The seconds within which an engine records the start that etcd has logged.
+const EVENT_DELAY: u64 = 2;
+
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum EventSource {
     Unit,
@@ -153,7 +156,18 @@ fn of_container(container: &ProbeAnswer, now: u64) -> CrashHistory {
         return history;
     }
 
-    for event in container.records("at") {
+    // The engine may have dropped the older events. A start that it has counted follows an exit.
+    let events = container.records("at");
+    let oldest = events.first().and_then(|event| number(event, "at")).unwrap_or(u64::MAX);
+    let logged = container.all("logged-start").filter_map(|at| at.parse::<u64>().ok());
+    let begins_with_start = events.first().is_some_and(|it| it.get("action") == Some("start"));
+    let earlier = logged.filter(|at| at + EVENT_DELAY <= oldest);
+    for at in earlier.chain(begins_with_start.then_some(oldest)) {
+        history.add_crash(now.saturating_sub(at), ExitReason::Unknown);
+        history.uptime_seconds = Some(now.saturating_sub(at));
+    }
+
+    for event in events {
         let Some(at) = number(&event, "at") else { continue };
         let seconds_ago = now.saturating_sub(at);
 
@@ -307,6 +321,22 @@ mod tests {
         let expected =
             CrashHistory { crashes: vec![crash], uptime_seconds: Some(9), has_given_up: false };
         assert_eq!(of_container(&ProbeAnswer(events.to_owned()), 100), expected);
+    }
+
+    #[test]
+    fn the_log_has_the_starts_whose_events_docker_has_dropped() {
+        let crashes = |restarts: usize, events: &str| {
+            let logged = "logged-start 10\nlogged-start 40\nlogged-start 70\nlogged-start 90";
+            let answer = format!("state running\nrestarts {restarts}\n{logged}\n{events}");
+            let history = of_container(&ProbeAnswer(answer), 100);
+            history.crashes.iter().map(|crash| crash.seconds_ago).collect::<Vec<_>>()
+        };
+        assert_eq!(crashes(3, ""), [60, 30, 10]);
+        assert_eq!(crashes(3, "at 91\naction start"), [60, 30, 9]);
+        assert_eq!(
+            crashes(9, "at 89\naction die\nstatus 1\nat 91\naction start"),
+            [90, 60, 30, 11]
+        );
     }
 
     #[test]

@@ -257,9 +257,11 @@ fn questions(facts: &HostFacts) -> Vec<(LastStartQuestion, String)> {
 /// Returns the unit's start timeout if the last start exceeded it. A start by etcdplan lifts the limit until the next
 /// boot, so it can succeed although it takes too long.
 fn exceeded_timeout(unit: &ProbeAnswer) -> Option<String> {
-    let micros = |name| unit.get(name)?.parse::<u64>().ok();
-    let is_slow = micros("took").zip(micros("allowed")).is_some_and(|(took, limit)| took > limit);
     let limit = unit.get("limit").filter(|limit| !["0", "infinity"].contains(limit))?;
+    // Without a unit, systemd means seconds.
+    let allowed = limit.parse().map(Duration::from_secs).or(humantime::parse_duration(limit)).ok();
+    let took = unit.get("took").and_then(|micros| micros.parse().ok()).map(Duration::from_micros);
+    let is_slow = took.zip(allowed).is_some_and(|(took, allowed)| took > allowed);
     (is_slow || unit.get("outcome") == Some("timeout")).then(|| limit.to_owned())
 }
 
@@ -295,5 +297,20 @@ fn of_exit(container: &ProbeAnswer) -> EtcdProcessState {
     match container.get("code").and_then(|code| code.parse::<u8>().ok()) {
         Some(code @ 129..=159) => EtcdProcessState::Killed { signal: code - 128 },
         _ => EtcdProcessState::Failed,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_start_is_compared_with_its_timeout_as_systemd_spells_it() {
+        let is_exceeded = |limit: &str| {
+            let answer = format!("outcome started\nlimit {limit}\ntook 100000000");
+            exceeded_timeout(&ProbeAnswer(answer)).is_some()
+        };
+        assert!(["90", "90s", "1min 30s", "1m", "500ms"].into_iter().all(is_exceeded));
+        assert!(!["120", "2min", "1min 41s", "1h", "0", "infinity"].into_iter().any(is_exceeded));
     }
 }
