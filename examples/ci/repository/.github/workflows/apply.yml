@@ -10,6 +10,7 @@ concurrency: etcd-apply
 jobs:
   apply:
     runs-on: [self-hosted, etcd-apply] # reaches the hosts; restrict it to the main branch
+    timeout-minutes: 1440 # a cancel stops the run, so keep this above your longest one
     environment: etcd # holds the secrets; restrict it to the main branch
     permissions: { contents: read, pull-requests: write }
     steps:

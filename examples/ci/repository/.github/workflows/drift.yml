@@ -8,6 +8,7 @@ permissions: { contents: read }
 jobs:
   drift:
     runs-on: [self-hosted, etcd-apply] # reaches the hosts; restrict it to the main branch
+    timeout-minutes: 30
     environment: etcd # holds the secrets; restrict it to the main branch
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1

@@ -12,6 +12,7 @@ concurrency: etcd-manual # separate from apply.yml, so that a manual run cannot 
 jobs:
   manual:
     runs-on: [self-hosted, etcd-apply] # reaches the hosts; restrict it to the main branch
+    timeout-minutes: 1440 # a cancel stops the run, so keep this above your longest one
     environment: etcd # holds the secrets; restrict it to the main branch
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1

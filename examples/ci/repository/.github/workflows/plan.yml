@@ -9,6 +9,7 @@ concurrency: etcd-plan-${{ github.ref }}
 jobs:
   plan:
     runs-on: ubuntu-latest
+    timeout-minutes: 30
     permissions: { contents: read, pull-requests: write }
     steps:
       # A fork's token cannot write the comment. Its check fails, because a skipped one counts as passed.

@@ -14,6 +14,7 @@ concurrency: etcd-record
 jobs:
   record:
     runs-on: [self-hosted, etcd-apply] # reaches the hosts; restrict it to the main branch
+    timeout-minutes: 30
     environment: etcd # holds the secrets; restrict it to the main branch
     permissions: { contents: write } # for refs/etcdplan/recordings
     steps:
