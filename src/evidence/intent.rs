@@ -66,6 +66,9 @@ pub struct Intent {
     /// The members whose hash has matched another member's, so that their data may be wiped.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) hashed: BTreeSet<MemberId>,
+    /// The members that have written a raft snapshot for this upgrade, each with the start time of its process.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) snapshotted: BTreeMap<MemberId, u64>,
     /// The members that have converted their data for the enabled downgrade.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) converted: BTreeSet<MemberId>,

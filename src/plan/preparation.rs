@@ -1,10 +1,11 @@
 //! Work that a run does before some steps. It changes no member, but it can take long, so the plan mentions it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::finding::{Code, Finding};
 use crate::cluster::action::Action;
 use crate::cluster::member::{Health, MemberId, Name};
+use crate::cluster::model::is_same_start;
 use crate::cluster::observation::{Disturbance, LiveMember, Observation};
 use crate::cluster::op::Op;
 use crate::evidence::comparison::Verification;
@@ -35,7 +36,8 @@ pub(crate) enum Preparation {
 #[derive(Debug, Default)]
 pub(crate) struct CompletedPreparations {
     copied: BTreeSet<Name>,
-    snapshotted: BTreeSet<MemberId>,
+    /// The members that were made to write a raft snapshot, each with the start time of its process if it reports one.
+    snapshotted: BTreeMap<MemberId, Option<u64>>,
     has_shortened_log: bool,
     verified: VerifiedFor,
     /// Whether `--no-verify` turns off the comparison of hashes.
@@ -92,15 +94,39 @@ impl CompletedPreparations {
             .help("to continue without that check: `--no-verify`"))
     }
 
-    /// Records a preparation as done. It counts as done as soon as it begins, because a failure ends the run.
+    /// Records a preparation as done.
     pub(crate) fn mark_done(&mut self, preparation: &Preparation) {
         match preparation {
             Preparation::CopyAhead { member, .. } => _ = self.copied.insert(member.clone()),
             Preparation::ForceSnapshots { members } => {
-                self.snapshotted.extend(members.iter().map(|member| member.id));
+                self.snapshotted.extend(members.iter().map(|it| (it.id, it.started_at)));
             }
             Preparation::ShortenLog { .. } => self.has_shortened_log = true,
             Preparation::VerifyHashes(purpose) => self.verified = *purpose,
+        }
+    }
+
+    /// Returns the start times of the processes that have written their raft snapshot.
+    pub(crate) fn snapshots(&self) -> BTreeMap<MemberId, u64> {
+        self.snapshotted.iter().filter_map(|(id, started)| Some((*id, (*started)?))).collect()
+    }
+
+    /// Takes over the raft snapshots of an earlier run. They are void once any member has started with the old version
+    /// again, because each such start appends a v2 request to every log.
+    pub(crate) fn inherit_snapshots(
+        &mut self,
+        earlier: &BTreeMap<MemberId, u64>,
+        plan: &Plan,
+        live: &Observation,
+    ) {
+        let Some(new) = plan.topology.cluster.version else { return };
+        let is_unchanged = |member: &LiveMember| {
+            let starts = earlier.get(&member.id).zip(member.started_at);
+            member.version.is_some_and(|version| !version.is_minor_before(new))
+                || starts.is_some_and(|(before, now)| is_same_start(Some(*before), Some(now)))
+        };
+        if live.members.iter().all(is_unchanged) {
+            self.snapshotted.extend(earlier.iter().map(|(id, started)| (*id, Some(*started))));
         }
     }
 
@@ -140,7 +166,7 @@ impl CompletedPreparations {
         let is_due = |member: &&LiveMember| {
             matches!(member.health, Health::Healthy | Health::Behind | Health::Isolated)
                 && member.version.is_some_and(|from| from.is_minor_before(version))
-                && !self.snapshotted.contains(&member.id)
+                && !self.snapshotted.contains_key(&member.id)
         };
         let members: Vec<_> = live.members.iter().filter(is_due).cloned().collect();
         let oldest = members.iter().filter_map(|member| member.version).min()?;
@@ -251,6 +277,28 @@ mod tests {
                 &live.notation(),
             );
             assert_eq!(matches!(next, Some(Preparation::ForceSnapshots { .. })), is_due, "{live}");
+        }
+    }
+
+    #[test]
+    fn a_retry_keeps_the_raft_snapshots_unless_an_old_member_has_restarted() {
+        let mut topology: Topology = "m1 m2 m3".notation();
+        topology.cluster.version = "3.6.16".parse().ok();
+        let mut live: Observation = "voters=(m1*@3.5.32 m2@3.5.32 m3@3.5.32)".notation();
+        live.members.iter_mut().for_each(|member| member.started_at = Some(5000));
+        let plan = build(&topology, &live, &PlanOptions::default());
+        let mut first = CompletedPreparations::default();
+        first.mark_done(&Preparation::ForceSnapshots { members: live.members.clone() });
+
+        for (version, started_at, is_due) in
+            [("3.5.32", 5000, false), ("3.6.16", 9000, false), ("3.5.32", 9000, true)]
+        {
+            live.members[2].version = version.parse().ok();
+            live.members[2].started_at = Some(started_at);
+            let mut retry = CompletedPreparations::default();
+            retry.inherit_snapshots(&first.snapshots(), &plan, &live);
+            let next = retry.next(&plan, &plan.steps[0].action, &live);
+            assert_eq!(matches!(next, Some(Preparation::ForceSnapshots { .. })), is_due);
         }
     }
 }

@@ -257,6 +257,7 @@ impl Plan {
             not_started: BTreeSet::new(),
             skippable_restarts: self.skippable_restarts.clone(),
             hashed: BTreeSet::new(),
+            snapshotted: BTreeMap::new(),
             converted: BTreeSet::new(),
             settings: self
                 .settings_base()

@@ -7,6 +7,7 @@ use crate::cluster::observation::Observation;
 use crate::cluster::op::{Op, StepChannel};
 use crate::evidence::hosts::HostSection;
 use crate::evidence::secret_values;
+use crate::evidence::v2::WITHOUT_V2;
 use crate::plan::caveats::Caveat;
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::requirements::{RebootMethod, Requirements};
@@ -43,12 +44,18 @@ impl PlanDraft {
     /// A plan without steps for this cluster, as if no flag was given.
     pub(super) fn new(file: &TopologyFile, base: &Observation) -> Self {
         let ssh_access = file.connect.ssh_access();
+        let mut findings = file.warnings.clone();
+        // That warning is about an upgrade that is still to come.
+        if base.version.is_some_and(|version| version >= WITHOUT_V2) {
+            findings.retain(|finding| !finding.is(Code::V2ApiEnabled));
+        }
+
         Self(Plan {
             source: file.source.clone(),
             topology: file.topology.clone(),
             base: base.clone(),
             limits: Limits { has_tls_section: file.tls.is_some(), ..Limits::from(&file.policy) },
-            findings: file.warnings.clone(),
+            findings,
             extras_digest: file.extras_digest(),
             min_healthy_time: file.policy.min_healthy_time,
             requires: Requirements { ssh_access, ..Requirements::default() },

@@ -296,3 +296,30 @@ fn refresh_accepts_the_ssh_driver_in_upper_case() {
 fn adopt(live: &Observation, name: Option<&str>, connect: &Connect) -> (String, Vec<Finding>) {
     topology_file(live, Some(&<_>::default()), name, connect, &<_>::default(), None)
 }
+
+#[test]
+fn an_unknown_field_is_answered_with_all_that_the_schema_allows() {
+    let text = "apiVersion: etcdplan/v2\ncluster: { name: a }\nusers: []\n\
+                members: [{ name: a, address: a.example, users: [] }]";
+    let errors = load("file.yaml", text.as_bytes()).unwrap_err();
+    let schema = etcdplan::internal::file_schema();
+    assert_eq!(errors.len(), 2, "{errors:?}");
+    for (error, at) in errors.iter().zip(["/properties", "/$defs/MemberSpec/properties"]) {
+        for field in schema.pointer(at).unwrap().as_object().unwrap().keys() {
+            assert!(error.to_string().contains(&format!("`{field}`")), "{field}: {error}");
+        }
+    }
+}
+
+#[test]
+fn the_warning_about_v2_keys_ends_with_the_upgrade() {
+    let text = "apiVersion: etcdplan/v2\ncluster: { name: a, version: 3.6.16 }\n\
+                host: { env: { ETCD_ENABLE_V2: true } }\nmembers: [{ name: m1, address: 10.0.0.1 }]";
+    let file = load("file.yaml", text.as_bytes()).unwrap();
+    for (version, warns) in [("3.5.0", true), ("3.6.0", false)] {
+        let live = Observation { version: version.parse().ok(), .."voters=(m1*)".notation() };
+        let options = PlanOptions { warnings: file.warnings.clone(), ..PlanOptions::default() };
+        let plan = build(&file, &live, &options);
+        assert_eq!(plan.findings.iter().any(|it| it.code == "W0203"), warns, "{version}");
+    }
+}

@@ -111,6 +111,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             self.progress.inherit(earlier, observation);
             self.choose_canaries();
             self.auxiliary.prepared.hashed.clone_from(&earlier.hashed);
+            self.auxiliary.prepared.inherit_snapshots(&earlier.snapshotted, self.plan, observation);
         }
 
         if let Some(earlier) = &earlier {
@@ -273,6 +274,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             not_started: self.restarts_not_begun(),
             skippable_restarts: &planned.skippable_restarts - &self.auxiliary.skips.required,
             hashed: self.auxiliary.prepared.hashed.clone(),
+            snapshotted: self.auxiliary.prepared.snapshots(),
             converted: self.auxiliary.conversions.0.clone(),
             scopes: self.record.continued.iter().cloned().chain([scope]).collect(),
             reboots: self.auxiliary.reboots.record.clone(),

@@ -17,8 +17,6 @@ use crate::plan::preparation::Preparation;
 impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// Performs a preparation. A preparation changes no member, so the first Ctrl-C ends it, and the run with it.
     pub(super) async fn prepare(&mut self, preparation: &Preparation) -> Result<(), Finding> {
-        self.auxiliary.prepared.mark_done(preparation);
-
         let mut interrupts = self.limits.interrupts.clone();
         let deadline = self.limits.deadline;
         let clock = Arc::clone(&self.etcd);
@@ -40,7 +38,9 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             Ok(_) = interrupts.wait_for(|interrupts| *interrupts > 0) => {
                 Err(Code::InterruptedBySignal.error("interrupted"))
             }
-        }
+        }?;
+        self.auxiliary.prepared.mark_done(preparation);
+        Ok(())
     }
 
     /// Copies a member's data to its new host while the member is still running.
