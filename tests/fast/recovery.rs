@@ -91,7 +91,7 @@ fn a_member_that_was_not_named_needs_only_a_start() {
 pub fn same_as(list: &Observation) -> Topology {
     let words = list.members.iter().map(|member| {
         let role = if member.role == Role::Learner { "/learner" } else { "" };
-        format!("{}{role} ", member.name.as_ref().unwrap())
+        format!("{}{role} ", member.name.clone().unwrap_or(format!("m{}", member.id.0).into()))
     });
     words.collect::<String>().notation()
 }

@@ -89,6 +89,15 @@ impl<'a> Roster<'a> {
             && self.survey.disks().any(|other| other.log.proves().term > 1)
     }
 
+    /// Whether a member was added, and no member list or disk shows that it has started. The databases of some releases
+    /// have no names at all.
+    pub(super) fn has_never_started(&self, entry: &RosterEntry<'_>) -> bool {
+        let has_name = |entry: &RosterEntry<'_>| {
+            entry.listed.iter().chain(entry.live).any(|member| member.name.is_some())
+        };
+        entry.disk.is_none() && !has_name(entry) && self.members.iter().any(has_name)
+    }
+
     /// Returns the etcd version of a member's data, if this release cannot judge such data.
     pub(super) fn unknown_version_of(&self, entry: &RosterEntry<'_>) -> Option<Version> {
         self.remains.databases.get(&entry.spec?.name)?.unknown_version()

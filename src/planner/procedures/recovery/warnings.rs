@@ -4,6 +4,7 @@ use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag, HintPremise, HintSubcommand, HintTask};
 use crate::base::text::listed;
 use crate::base::version::Version;
+use crate::cluster::quorum::Standing;
 use crate::cluster::survey::{Backup, DiskState, Flaw};
 use crate::evidence::remains::RecoveryEvidence;
 use crate::planner::procedures::recovery::loss;
@@ -26,7 +27,14 @@ pub(super) fn what_may_be_lost(roster: &Roster<'_>) -> Vec<Finding> {
         return what_a_backup_lacks(roster, backup);
     }
 
-    let unread = roster.may_hide_writes();
+    // A member that has never started has acknowledged nothing. It may have started since the newest disk was written,
+    // but then its writes are also on an unread peer, unless such members are a quorum by themselves.
+    let mut unread = roster.may_hide_writes();
+    let voters = roster.members.iter().filter(|entry| entry.votes()).count();
+    let unstarted = unread.iter().filter(|entry| roster.has_never_started(entry)).count();
+    if !(Standing { voters, healthy: unstarted }).has_quorum() {
+        unread.retain(|entry| !roster.has_never_started(entry));
+    }
     if unread.is_empty() {
         return Vec::new();
     }
@@ -60,7 +68,14 @@ fn where_damaged_data_ends(entry: &RosterEntry<'_>) -> Option<String> {
 }
 
 fn what_a_backup_lacks(roster: &Roster<'_>, backup: &Backup) -> Vec<Finding> {
-    let lacks = loss::of_restore(roster.remains);
+    let mut lacks = loss::of_restore(roster.remains);
+    let intact = roster.members.iter().filter(|it| it.data().is_some_and(|it| it.flaw.is_none()));
+    let intact: Vec<_> = intact.map(|entry| &entry.name).collect();
+    if !intact.is_empty() && loss::lost_revisions(roster.remains) != Some(0) {
+        let keep = format!("to keep the writes on the disk of {}, omit `--backup`", listed(intact));
+        lacks = lacks.help(HintPremise::OtherGoal.say(keep));
+    }
+
     let mut listed = roster.members.iter().filter_map(|entry| Some(entry.listed.as_ref()?.id));
     let is_foreign = !roster.accepts_foreign_backup
         && !listed.any(|id| backup.members.iter().any(|member| member.id == id));
