@@ -62,6 +62,12 @@ pub(crate) fn is_in_use(data_dir: &Path) -> bool {
     is_locked(&data_dir.join("member/snap/db")).unwrap_or(false)
 }
 
+/// Whether a `member` directory has a database that is not known to be unused. A failed first start leaves an unused one.
+pub(crate) fn has_used_database(member: &Path) -> bool {
+    let path = member.join("snap/db");
+    BoltDatabase::open(&path).map_or(path.exists(), |database| database.index() > 0)
+}
+
 /// Completes the facts about a data directory with its owner, its first write, and whether it is an unstarted restore.
 ///
 /// `head` has the first bytes of the WAL, and `marker` the content of the restore marker, if there is one.

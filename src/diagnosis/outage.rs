@@ -7,11 +7,13 @@ mod crash_loop;
 mod dead_end;
 mod differences;
 mod fault;
+mod first_start;
 mod last_words;
 mod log_patterns;
 mod main_cause;
 mod membership;
 mod next_start;
+mod peer_urls;
 mod place;
 mod projected_cluster;
 mod remedy;
@@ -110,6 +112,12 @@ impl HostEvidence {
     pub fn verdict(&self, file: RemedyPlanInput<'_>) -> HostVerdict {
         let evidence = self.with_unread_joins(file.topology).without_copies();
         let outage = OutageContext::new(&evidence, file);
+        if let Some(incident) = outage.unformed_cluster() {
+            let explained = outage.members.iter().map(|member| member.id).collect();
+            let incidents = vec![incident];
+            return HostVerdict { incidents, has_a_cause: true, explained, risks: Vec::new() };
+        }
+
         let (mut faults, mut waiting) = outage.faults();
         let crash_loops = outage.report_crash_loops(&mut faults);
         replaced_ca::name_changed_ca(&mut faults);
@@ -150,12 +158,15 @@ impl HostEvidence {
         };
         risks.extend(outage.risks(&outage.places.iter().filter(is_quiet).collect::<Vec<_>>()));
         risks.extend(outage.missing_member());
-        risks.extend(outage.never_clustered());
+        risks.extend(outage.never_clustered().or_else(|| outage.unreachable_only_member()));
         risks.splice(0..0, outage.foreign_members());
         risks.splice(0..0, self.sites().api_certificates());
         risks.extend(outage.rejected_clients());
 
-        let mut incidents = outage.incidents(faults);
+        let absent = outage.absent_founders();
+        faults.retain(|(place, _)| absent.iter().all(|it| !it.members.contains(&place.name)));
+        let mut incidents = Vec::from_iter(absent);
+        incidents.extend(outage.incidents(faults));
         match replaced_ca {
             Some(found) if is_ca_outage => incidents.insert(0, found.into_incident()),
             Some(found) => risks.insert(0, found.finding),

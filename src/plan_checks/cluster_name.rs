@@ -22,6 +22,7 @@ use crate::evidence::unread_keys::UnreadKeys;
 use crate::plan::Plan;
 use crate::plan::purpose::PlanPurpose;
 use crate::safety::troubles;
+use crate::topology::{DataPolicy, MemberSpec};
 
 /// The name in the cluster's record, if it has one, or why that record could not be read.
 pub(crate) type RecordedName<'a> = Result<Option<&'a str>, &'a UnreadKeys>;
@@ -78,18 +79,17 @@ impl Plan {
             let mut steps = self.steps.iter().filter(|step| step.member_id == Some(member.id));
             steps.any(|step| matches!(step.op(), Op::Remove))
         };
-        live.members.iter().filter(|member| !is_removed(member)).any(|member| {
-            self.topology.members.iter().any(|entry| member.peer_urls.shares_any(&entry.peer_urls))
-        })
+        live.members
+            .iter()
+            .filter(|member| !is_removed(member))
+            .any(|member| self.topology.members.iter().any(|entry| stays(member, entry)))
     }
 
     /// Whether a member stays at one of its peer URLs, and is not among the `replaced`. A member with the same name at
     /// another address does not count, because a copied file often keeps the members' names.
     pub(crate) fn keeps_a_member(&self, replaced: &BTreeSet<Name>) -> bool {
         let mut entries = self.topology.members.iter().filter(|it| !replaced.contains(&it.name));
-        entries.any(|entry| {
-            self.base.members.iter().any(|member| member.peer_urls.shares_any(&entry.peer_urls))
-        })
+        entries.any(|entry| self.base.members.iter().any(|member| stays(member, entry)))
     }
 
     /// Returns the `recorded` name if it differs from the file's.
@@ -173,6 +173,16 @@ impl Plan {
         }
         recorded.is_err().then(|| "the keys under `etcdplan/` cannot be read".into())
     }
+}
+
+/// Whether an entry has one of a member's peer URLs, or gives it another one in place, at the same client URL.
+fn stays(member: &LiveMember, entry: &MemberSpec) -> bool {
+    let client_url = entry.client_urls.first().filter(|url| !url.is_localhost());
+    let is_readdressed = entry.data == DataPolicy::InPlace
+        && client_url.is_some_and(|url| {
+            member.client_urls.contains(url) && entry.peer_urls.first_host() == url.host()
+        });
+    member.peer_urls.shares_any(&entry.peer_urls) || is_readdressed
 }
 
 pub(crate) fn located(member: &LiveMember) -> String {

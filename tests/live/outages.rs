@@ -234,3 +234,18 @@ fn doctor_says_at_once_who_does_not_answer() {
     doctor.wait().unwrap();
     assert!(first.starts_with("So far: ") && first.contains("infra2 has not answered"), "{first}");
 }
+
+#[test]
+fn a_running_member_that_the_file_lacks_is_not_called_lost() {
+    for program in Program::all() {
+        let sandbox = Sandbox::up(&program);
+        sandbox.signal(1, "-KILL");
+        sandbox.signal(2, "-KILL");
+        sandbox.desk.edit("topology.yaml", "two.yaml", |file| {
+            file["members"].as_sequence_mut().unwrap().remove(0);
+            file["policy"]["allowEvenVoters"] = true.into();
+        });
+        let told = sandbox.desk.run("status -f sandbox/two.yaml --hosts", 1);
+        assert!(told.contains("--restart infra1") && !told.contains("--lost"), "{told}");
+    }
+}

@@ -28,6 +28,7 @@ mod cuts;
 mod downgrades;
 mod durability;
 mod engine;
+mod first_starts;
 mod game_day;
 mod hard_recoveries;
 mod hardened;
@@ -256,6 +257,8 @@ const STORIES: &[Story] = &[
     },
     // `plan` and `doctor` name an older etcd under a running member, and in an outage only that member stays down.
     Story { name: "older-binary", run: packages::older_binary, layouts: &[DEBIAN] },
+    // `doctor` names the setting that keeps a new or reconfigured cluster down.
+    Story { name: "first-starts", run: first_starts::story, layouts: &[DEBIAN] },
     // All hosts get new addresses, and `doctor`'s advice brings the cluster back.
     Story { name: "new-subnet", run: outages::new_subnet, layouts: &[DEBIAN] },
     // Three hosts that were configured after their first start become one cluster, as `explain W0735` says.

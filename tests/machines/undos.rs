@@ -64,7 +64,10 @@ fn is_named(output: &str, host: usize, name: &str) -> bool {
     let (folder, file) = name.rsplit_once('/').unwrap_or((name, name));
     let has_its_folder = folder.starts_with("/var/lib/") && output.contains(folder);
     let is_copy = file == "member.partial" && output.contains(file);
-    output.contains(&address(host)) && (output.contains(name) || has_its_folder || is_copy)
+    // The manual lists the copy that etcdplan keeps of each file that it edits.
+    let is_backup = file.starts_with('.') && file.rsplit('.').next() == Some("old");
+    is_backup
+        || (output.contains(&address(host)) && (output.contains(name) || has_its_folder || is_copy))
 }
 
 fn record() -> Vec<HostRecord> {

@@ -491,6 +491,8 @@ codes! {
         "W0734" FormerHostNotRead: Other,
         "W0735" ClusterNeverFormed: Data,
         "W0736" CertificateOmitsListener: Other,
+        "W0737" FirstStartFails: Other,
+        "W0738" ListedPeerUrlIsWrong: Other,
         "W0740" WalTooLarge: Other,
         "W0741" UnauthenticatedAccess: Other,
         "W0742" MembersDifferFromFile: Other,

@@ -15,7 +15,7 @@ use crate::etcd_config::{SettingMistake, SettingName};
 use crate::evidence::certificates::AFTER_THE_CA;
 use crate::evidence::hosts::{
     DataState, EtcdProcessState, HostFacts, Kubelet, LastStart, ManifestState, OpenFiles,
-    PeerReachability, Supervisor,
+    PeerReachability, Supervisor, advertised_client_urls,
 };
 use crate::host_checks::start_obstacles::{
     FIT_THE_PEERS, FailureCause, PUT_MANIFEST_BACK, PeerWithSettings, StartContext, StartObstacle,
@@ -340,10 +340,15 @@ impl MemberOnHost<'_> {
     /// Detects a listener whose scheme differs from the advertised URL's: the port is open, but only one side uses TLS.
     fn scheme_fault(&self) -> Option<MemberFault> {
         let (values, member) = (self.facts.running()?, self.job.live.as_ref()?);
-        for (advertised, setting) in [
-            (&member.peer_urls, "ETCD_LISTEN_PEER_URLS"),
-            (&member.client_urls, "ETCD_LISTEN_CLIENT_URLS"),
-        ] {
+        // A member publishes its client URLs only with a quorum, so the listed ones may be outdated.
+        let has_quorum = self.members.iter().any(|member| member.health == Health::Healthy);
+        let own_clients = advertised_client_urls(values);
+        let clients =
+            if has_quorum || own_clients.is_empty() { &member.client_urls } else { &own_clients };
+
+        for (advertised, setting) in
+            [(&member.peer_urls, "ETCD_LISTEN_PEER_URLS"), (clients, "ETCD_LISTEN_CLIENT_URLS")]
+        {
             let (url, listeners) =
                 (advertised.first()?, urls(values, &SettingName::named(setting)));
             let at_port = || listeners.iter().filter(|own| own.port() == url.port());
@@ -355,6 +360,8 @@ impl MemberOnHost<'_> {
                 // The side that has TLS is the one to keep.
                 return Some(fault.repaired_by(if url.scheme() == Some(Scheme::Https) {
                     "write `https` in that URL".to_owned()
+                } else if own_clients.contains(&url.with_scheme(Scheme::Https)) {
+                    format!("write `https` in `{url}` in the topology file")
                 } else {
                     format!("write `https` in `{url}`, in the topology file and in the member's settings")
                 }));

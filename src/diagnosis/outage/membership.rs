@@ -5,17 +5,13 @@ use std::collections::BTreeSet;
 
 use super::{DiagnosedHost, MemberFault, OutageContext};
 use crate::base::finding::{Code, Finding};
-use crate::base::help::{Hint, HintTask};
 use crate::base::text::Text;
-use crate::base::url::{Scheme, Url, Urls, is_localhost};
+use crate::base::url::{Url, Urls};
 use crate::cluster::member::{Health, MemberId, Name, Role};
 use crate::cluster::observation::LiveMember;
-use crate::etcd_config::SettingName;
+use crate::etcd_config::{InitialCluster, SettingName};
 use crate::evidence::default_ids;
-use crate::evidence::hosts::{
-    DataDirectory, EtcdProcessState, HostFacts, HostIdentity, StoredMembers, WalOwner,
-    advertised_client_urls,
-};
+use crate::evidence::hosts::{DataDirectory, EtcdProcessState, HostFacts, WalOwner};
 use crate::host_checks::start_obstacles::FailureCause;
 use crate::plan::start_settings::{CLUSTER_STATE, urls};
 
@@ -31,7 +27,7 @@ impl OutageContext<'_> {
         } else if place.is_unstarted() && facts.data.owner.is_none() {
             MemberFault::new(FailureCause::NotJoined, Vec::new())
         } else if self.members.len() > 1 {
-            return place.other_address().or_else(|| self.new_subnet(place));
+            return self.wrong_peer_url(place);
         } else {
             return None;
         };
@@ -110,28 +106,6 @@ impl OutageContext<'_> {
             || place.member.iter().any(|own| own.id != member && !place.is_unstarted())
             || (!self.has_quorum() && self.may_have_own_writes(place));
         Some(MemberFault { needs_rename, ..MemberFault::new(cause, vec![evidence]) })
-    }
-
-    /// Returns a fault for a host whose address changed, if the quorum is lost and most members' addresses changed too.
-    fn new_subnet(&self, place: &DiagnosedHost<'_>) -> Option<MemberFault> {
-        let moved = self.places.iter().filter_map(DiagnosedHost::urls_at_new_address).count();
-        if self.has_quorum() || 2 * moved <= self.members.len() {
-            return None;
-        }
-
-        let (peers, clients) = place.urls_at_new_address()?;
-        let member = place.member.as_ref()?;
-        let (old, new) = (member.peer_urls.first_host(), peers.first_host());
-        let evidence = vec![
-            place.at_host(&format!(
-                "the host no longer has `{old}`; its new address seems to be `{new}`"
-            )),
-            "if the old addresses can come back, restore them instead, and run this again".into(),
-        ];
-        Some(
-            MemberFault::new(FailureCause::OtherAddress, evidence)
-                .repaired_by(place.readdress_hint(member, &peers, &clients)),
-        )
     }
 
     fn most_have_their_data(&self) -> bool {
@@ -331,7 +305,8 @@ impl OutageContext<'_> {
         let file = |key: &SettingName| {
             stored.settings.get(key).map_or(&stored.place_of(key, None).file, |it| &it.file)
         };
-        let mut lines = Vec::new();
+        let mistake = InitialCluster::new(&stored.values()).mistake();
+        let mut lines = Vec::from_iter(mistake.map(|mistake| mistake.problem));
         let state = stored.get(&CLUSTER_STATE).unwrap_or("new");
         if state != "existing" {
             let file = file(&CLUSTER_STATE);
@@ -356,122 +331,7 @@ impl OutageContext<'_> {
     }
 }
 
-/// The prefixes of the interfaces that container networks create. Their addresses do not identify a host.
-const VIRTUAL_INTERFACES: &[&str] = &[
-    "br-",
-    "cali",
-    "cilium",
-    "cni",
-    "docker",
-    "flannel",
-    "kube-",
-    "nodelocal",
-    "tunl",
-    "virbr",
-    "vxlan",
-];
-
-/// Guesses the address that has replaced `old` on a host: the one at which ssh reached it, or else the one that is most
-/// like `old`.
-fn likely_new_address<'a>(
-    host: &'a HostIdentity,
-    old: &str,
-    reached_at: &str,
-) -> Option<&'a String> {
-    let is_usable = |it: &&String| {
-        !is_localhost(it) && !it.starts_with("fe80") && it.contains(':') == old.contains(':')
-    };
-    if let Some(reached) =
-        host.addresses.values().flatten().filter(is_usable).find(|it| *it == reached_at)
-    {
-        return Some(reached);
-    }
-
-    // The later addresses of an interface may be virtual IPs.
-    host.addresses
-        .iter()
-        .filter(|(name, _)| !VIRTUAL_INTERFACES.iter().any(|prefix| name.starts_with(prefix)))
-        .filter_map(|(_, addresses)| addresses.iter().find(is_usable))
-        .max_by_key(|address| address.chars().zip(old.chars()).take_while(|(a, b)| a == b).count())
-}
-
 impl DiagnosedHost<'_> {
-    /// Returns the advertised peer and client URLs in the host's settings.
-    pub(super) fn own_urls(&self) -> Option<(Urls, Urls)> {
-        let settings = self.probed?.0.settings()?;
-        Some((urls(&settings, &SettingName::PEER_URLS), advertised_client_urls(&settings)))
-    }
-
-    /// If the host has lost the address on which its member listens, returns the peer and client URLs at its likely new
-    /// address.
-    pub(super) fn urls_at_new_address(&self) -> Option<(Urls, Urls)> {
-        let (facts, _) = self.probed?;
-        let (peers, clients) = self.own_urls()?;
-        let old = peers.first_host();
-        let listeners = urls(&facts.settings()?, &SettingName::LISTEN_PEER_URLS);
-        if facts.data.owner.is_none()
-            || facts.machine.has_address(old)
-            || !listeners.shares_host(&peers)
-        {
-            return None;
-        }
-
-        // If the host still has its member's address, the settings are wrong, for example copied from a peer.
-        if let Some(member) = &self.member
-            && facts.machine.has_address(member.peer_urls.first_host())
-        {
-            return None;
-        }
-
-        let new = likely_new_address(&facts.machine, old, &self.site.host)?;
-        let moved = |urls: &Urls| {
-            urls.iter()
-                .map(|url| if url.host() == old { url.on_host(new) } else { url.clone() })
-                .collect()
-        };
-        Some((moved(&peers), moved(&clients)))
-    }
-
-    /// Detects a member whose peer URL in the member list does not lead to its host.
-    ///
-    /// This happens if `member update` had a typo or was skipped after an address change, and after a restore without
-    /// flags, which lists the member at localhost.
-    fn other_address(&self) -> Option<MemberFault> {
-        let (facts, _) = self.probed?;
-        let member = self.member.as_ref()?;
-        facts.data.owner.filter(|owner| owner.member == member.id)?;
-        let ((own, clients), listed) = (self.own_urls()?, &member.peer_urls);
-
-        let leads_here = |url: &Url| {
-            let serves = |own: &Url| {
-                own.port() == url.port()
-                    && (own.scheme() == url.scheme() || own.scheme() == Some(Scheme::Http))
-            };
-            facts.machine.has_address(url.host()) && !url.is_localhost() && own.iter().any(serves)
-        };
-        if own.shares_any(listed) || listed.iter().any(leads_here) || !own.iter().any(leads_here) {
-            return None;
-        }
-
-        let evidence =
-            format!("its settings have `{own}`, but its peers look for it at `{listed}`");
-        let fault = MemberFault::new(FailureCause::OtherAddress, vec![self.at_host(&evidence)]);
-        Some(fault.repaired_by(self.readdress_hint(member, &own, &clients)))
-    }
-
-    /// Returns the hint to give the member these URLs in the topology file.
-    fn readdress_hint(&self, member: &LiveMember, peers: &Urls, clients: &Urls) -> Hint {
-        let is_new = !clients.is_empty() && *clients != member.client_urls;
-        let clients = if is_new { format!(" the client URL `{clients}`,") } else { String::new() };
-        let name = &self.name;
-        HintTask::StayInPlace
-            .say(format!(
-                "give {name} in `members` the peer URL `{peers}`,{clients} and `data: inPlace`"
-            ))
-            .about([name])
-            .edits_file()
-    }
-
     pub(super) fn is_unstarted(&self) -> bool {
         self.member.as_ref().is_some_and(|member| member.health == Health::Unstarted)
     }
@@ -485,6 +345,5 @@ fn was_added(member: &LiveMember) -> Text {
 /// The peer URLs in `initial-cluster`.
 fn first_members(facts: &HostFacts) -> BTreeSet<Url> {
     let settings = facts.settings().unwrap_or_default();
-    let members = StoredMembers { settings, ..StoredMembers::default() }.in_settings();
-    members.iter().flat_map(|member| &member.peer_urls).cloned().collect()
+    InitialCluster::new(&settings).urls().into_iter().cloned().collect()
 }

@@ -39,6 +39,10 @@ impl<'a> DiagnosedHost<'a> {
                 let added = listed.find(|it| Some(it.id) == site.member_id && it.name.is_none());
                 added.map(|it| LiveMember { health: Health::Unstarted, ..it.into() })
             }
+            None if entry.is_none() => {
+                let mut listed = site.history().into_iter().flat_map(|it| &it.members);
+                listed.find(|it| Some(it.id) == site.member_id).map(LiveMember::from)
+            }
             None => entry.and_then(|entry| stored_member(entry, site, anchor)),
         };
 

@@ -2,11 +2,11 @@
 
 use std::fs::{self, File};
 use std::io::{self, Read as _, Seek as _, SeekFrom};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-use super::{ProcessDriver, free_bytes};
+use super::{ProcessDriver, folder_name, free_bytes};
 use crate::base::amount::{now, seconds};
-use crate::cluster::observation::Observation;
+use crate::cluster::observation::{LiveMember, Observation};
 use crate::evidence::etcd_log::{EtcdLog, FailedHandshakes, RejectedCallers};
 use crate::evidence::hosts::{
     DataDirectory, DataState, EtcdProcessState, HostFacts, HostReport, LastStart, MemberSite,
@@ -23,15 +23,37 @@ const LOG_BYTES: u64 = 512 << 10;
 
 impl ProcessDriver {
     pub(in crate::drivers) async fn examine(&self, live: &Observation) -> Vec<HostReport> {
-        let jobs = self.topology.members.iter().map(|entry| {
-            let member = live.members.iter().rfind(|member| fits(entry, member));
+        let (entries, running) = (&self.topology.members, self.running_outside_the_file());
+        let known = || running.iter().chain(&live.members);
+        let in_file = entries.iter().map(|entry| {
+            let member = known().rfind(|member| fits(entry, member));
             Job { live: member.cloned(), ..Job::at_home(entry) }
         });
+        let others = running.iter().filter(|member| entries.iter().all(|it| !fits(it, member)));
+        let others = others.map(|member| {
+            let start = Job::start(member.to_string().into(), self.topology.place_of(member));
+            Job { live: Some(member.clone()), ..start }
+        });
 
-        let mut reports: Vec<_> = jobs.map(|job| self.report(&job)).collect();
+        let mut reports: Vec<_> = in_file.chain(others).map(|job| self.report(&job)).collect();
         let mut sites: Vec<_> = reports.iter_mut().map(|report| &mut report.site).collect();
         add_histories(&mut sites, live, &LocalDatabases).await;
         reports
+    }
+
+    /// Finds the members that run under a name that the file lacks, as their own data describes them.
+    fn running_outside_the_file(&self) -> Vec<LiveMember> {
+        let is_in_file = |folder: &PathBuf| {
+            self.topology.members.iter().any(|entry| folder.ends_with(folder_name(&entry.name)))
+        };
+        let names = storage::entries(&self.root).into_iter().flatten().filter(|it| !is_in_file(it));
+        let folders = names.flat_map(|name| storage::entries(&name).unwrap_or_default());
+        let running = folders.filter(|folder| process_in(&folder.join("etcd.pid")).is_some());
+        let members = running.filter_map(|folder| {
+            let disk = storage::inspection(&folder.join("data"), None).ok()??.disk;
+            disk.current_list().iter().find(|it| it.id == disk.member).map(LiveMember::from)
+        });
+        members.collect()
     }
 
     pub(in crate::drivers) fn report(&self, job: &Job) -> HostReport {
@@ -135,7 +157,9 @@ fn read_headers(path: &str) -> DataDirectory {
         Err(why) if why.kind() != io::ErrorKind::NotFound => {
             DataDirectory { is_guess: true, ..data }
         }
-        Err(_) if member.exists() => DataDirectory { state: DataState::WithoutLog, ..data },
+        Err(_) if storage::has_used_database(&member) => {
+            DataDirectory { state: DataState::WithoutLog, ..data }
+        }
         Err(_) => data,
     }
 }

@@ -297,7 +297,7 @@ pub(crate) struct DatabaseHistory {
 )]
 #[serde(rename_all = "camelCase")]
 pub(crate) enum DataState {
-    /// The directory has no data.
+    /// The directory has no data, or only a database that a failed start has created.
     #[default]
     #[strum(to_string = "no data")]
     Empty,
@@ -307,7 +307,7 @@ pub(crate) enum DataState {
     /// A log that has no entry yet.
     #[strum(to_string = "an empty log")]
     EmptyLog,
-    /// Data without a log: a first start failed, or the log is elsewhere.
+    /// Data without a log, which is lost or elsewhere.
     #[strum(to_string = "data without a log")]
     WithoutLog,
     /// A log whose database file is missing or empty, and cannot be rebuilt from the log.

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use crate::base::url::{Scheme, Url, Urls};
 use crate::cluster::member::{ClusterId, MemberId, first_member};
 use crate::cluster::observation::{LiveMember, Observation};
-use crate::etcd_config::{SettingName, SettingValues};
+use crate::etcd_config::{InitialCluster, SettingName, SettingValues};
 use crate::evidence::hosts::{MemberSites, WalOwner};
 
 /// The member lists in one host's database and settings.
@@ -31,8 +31,12 @@ impl StoredMembers {
         let name = self.settings.get(&SettingName::NAME).map(|name| name.as_str().into());
         let in_database =
             self.in_database.iter().find(|own| Some(own.id) == self.owner.map(|it| it.member));
-        let by_name = self.in_settings().into_iter().find(|own| own.name == name);
-        let own = by_name.or(in_database.cloned())?;
+        let (listed, urls) = (self.in_settings(), InitialCluster::new(&self.settings).peer_urls);
+        let is_here = |member: &&LiveMember| urls.iter().any(|it| it.shares_any(&member.peer_urls));
+        let named = || listed.iter().filter(|own| own.name == name);
+        // Before its first start, a member's name may be shared or wrong.
+        let by_url = listed.iter().find(is_here).filter(|_| in_database.is_none());
+        let own = named().find(is_here).or(by_url).or(named().next()).or(in_database)?.clone();
 
         let advertised = advertised_client_urls(&self.settings);
         // The data may be a copy of a peer's.
@@ -49,19 +53,12 @@ impl StoredMembers {
 
     /// Returns the members in `ETCD_INITIAL_CLUSTER`, with the ids that a bootstrap gives them.
     pub(crate) fn in_settings(&self) -> Vec<LiveMember> {
-        let get = |name: &str| self.settings.get(name).map_or("", String::as_str);
-        let mut members = Vec::<LiveMember>::new();
-        for (name, url) in
-            get("ETCD_INITIAL_CLUSTER").split(',').filter_map(|it| it.split_once('='))
-        {
-            let name = Some(name.trim().into());
-            let earlier = members.extract_if(.., |member| member.name == name).last();
-            let earlier = earlier.iter().flat_map(|member| &member.peer_urls).cloned();
-            let peer_urls = earlier.chain(Url::parse(url.trim())).collect();
-            let (id, _) = first_member(&peer_urls, get("ETCD_INITIAL_CLUSTER_TOKEN"));
-            members.push(LiveMember { id, name, peer_urls, ..LiveMember::default() });
-        }
-        members
+        let initial = InitialCluster::new(&self.settings);
+        let members = initial.members().into_iter().map(|(name, peer_urls)| {
+            let (id, _) = first_member(&peer_urls, &initial.token);
+            LiveMember { id, name: Some(name.into()), peer_urls, ..LiveMember::default() }
+        });
+        members.collect()
     }
 }
 

@@ -99,6 +99,22 @@ pub(super) fn belongs_to_member(start: &StartContext<'_>) -> Vec<Finding> {
             return another_recovery(evidence).into();
         }
 
+        let is_itself = |live: &LiveMember| {
+            let mut addresses = start.facts.machine.addresses.values().flatten();
+            (live.id, job.cluster) == (owner.member, Some(owner.cluster))
+                && live.name.as_ref() == Some(member)
+                && job.entry.iter().all(|entry| !entry.peer_urls.shares_host(&live.peer_urls))
+                && addresses.any(|address| address == live.peer_urls.first_host())
+        };
+        if start.members.iter().any(is_itself) {
+            let stay = format!("to give {member} that address, add `data: inPlace` to its entry");
+            return start
+                .refusal(format!("this is another address of the host on which {member} runs"))
+                .detail(format!("`{path}` has its data"))
+                .help(HintTask::StayInPlace.say(stay).about([member]).edits_file())
+                .into();
+        }
+
         let stays = |live: &&LiveMember| {
             live.id == owner.member
                 && Some(owner.cluster) == job.cluster

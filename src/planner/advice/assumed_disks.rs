@@ -73,7 +73,6 @@ fn as_probed(facts: &HostFacts, member: Option<&LiveMember>, live: &Observation)
         DataState::Unreadable => Some(Flaw::BrokenLog),
     };
 
-    // A first start that has failed leaves an empty database.
     let has_run = |member: &&LiveMember| member.health != Health::Unstarted;
     let own = member.filter(has_run).map(|it| WalOwner { member: it.id, cluster: live.cluster_id });
     let WalOwner { member, cluster } = data.owner.or(own)?;

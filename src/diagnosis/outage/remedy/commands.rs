@@ -9,7 +9,7 @@ use crate::base::finding::Finding;
 use crate::base::help::{
     Hint, HintCommand, HintFlag, HintMembers, HintPremise, HintSubcommand, HintTask,
 };
-use crate::base::text::listed;
+use crate::base::text::{Text, listed};
 use crate::base::url::Scheme;
 use crate::diagnosis::outage::projected_cluster::ProjectedCluster;
 use crate::diagnosis::outage::{DiagnosedHost, MemberFault};
@@ -233,6 +233,9 @@ impl RemedyPlanner<'_> {
             QuorumRemedy::HasQuorum => HintPremise::RestartIsNeeded
                 .say(format!("restart {}, if necessary", them(group)))
                 .run(restart),
+            _ if group.iter().all(|(_, it)| it.cause == FailureCause::Address) => {
+                HintTask::RestartAll.say("restart etcd on each of these hosts")
+            }
             _ => HintPremise::NothingChanged
                 .say("run this command again; if nothing has changed, restart etcd on each host")
                 .asks(HintTask::RestartAll),
@@ -298,6 +301,7 @@ impl RemedyPlanner<'_> {
         let unread: Vec<_> =
             self.all.iter().filter(|(_, it)| it.cause.is_of_unread_host()).collect();
         if unread.is_empty() {
+            finding.details.extend(self.members_outside_the_file());
             let hint = Hint::new("recover without the members whose data was not found");
             return then(finding, &self.projected, hint.run(command));
         }
@@ -323,6 +327,19 @@ impl RemedyPlanner<'_> {
         let hint = HintPremise::UnreadHostsAreLost
             .when(format!("only if you have lost {lost} permanently"));
         self.projected.offer(finding, hint.say("recover the cluster").run(command));
+    }
+
+    /// Says which members were not looked for. Without an answer from the cluster, only the file's hosts are read.
+    fn members_outside_the_file(&self) -> impl Iterator<Item = Text> {
+        let is_read =
+            |id| self.outage.places.iter().flat_map(|it| &it.member).any(|it| it.id == id);
+        let unread = self.outage.members.iter().filter(move |member| !is_read(member.id));
+        unread.map(|member| {
+            format!(
+                "the file lacks {member}, so its host was not read; unless it is lost, add it first"
+            )
+            .into()
+        })
     }
 
     /// Offers to cancel an unfinished join, because a member that was added by mistake can be removed without loss.

@@ -148,6 +148,7 @@ directory() (
   printf 'real %s\nwal %s\nstate ' "$(real_path "$1")" "$(real_path "${2:-$1/member/wal}")"
   data
   printf 'log %s\n' "${begin:-}"
+  [ -e "$log" ] || ! has_unused_database "$1/member/snap" || echo unused
   [ ! -e "$1/member/snap/db" ] || stat -L -c 'file %d:%i' "$1/member/snap/db"
   if [ -f "$1/member/restored.json" ] && read -r marker <"$1/member/restored.json"; then
     printf 'restored %s\n' "$marker"
@@ -160,6 +161,14 @@ directory() (
     printf 'aside %s\nrenamed %s %s\n' "${old##*/}" "$(stat -L -c %Y "$old_wal" 2>/dev/null || true)" "${old##*/}"
   done
 )
+
+# has_unused_database DIRECTORY: etcd creates its database before it checks its settings. A used one has an index and
+# members.
+has_unused_database() {
+  [ "$(find "$1/" -mindepth 1 \( -name db -size -33M -o -printf 'other' \) 2>&1)" = '' ] || return
+  grep -qs -e consistent_index -e peerURLs "$1/db"
+  [ $? = 1 ]
+}
 
 # account USER GROUP [GROUP...]: makes `as_etcd` run a command as the unit does.
 account() {

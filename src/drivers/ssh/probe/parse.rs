@@ -190,6 +190,7 @@ pub(super) fn directory(answer: &ProbeAnswer, path: &str, wal_dir: Option<&str>)
             Some("empty") => DataState::Empty,
             Some("whole") => DataState::Whole,
             Some("empty-log") => DataState::EmptyLog,
+            Some("without-log") if answer.get("unused").is_some() => DataState::Empty,
             Some("without-log") => DataState::WithoutLog,
             Some("without-database") => DataState::WithoutDatabase,
             _ => DataState::Unreadable,

@@ -1,0 +1,171 @@
+//! A cluster that was set up by hand does not start, and `doctor` names the setting.
+
+use support::Program;
+
+use crate::bed::{self, address, folder, run, wait_for};
+use crate::layouts::Layout;
+use crate::operator::{self, Output, Run, TOPOLOGY, apply, edit, edit_member, etcdplan, plan};
+
+const HOSTS: [usize; 3] = [1, 2, 3];
+
+pub(crate) fn story(_: &Layout) {
+    operator::install();
+    HOSTS.into_iter().for_each(clear);
+
+    println!("== all hosts have one name");
+    for host in HOSTS {
+        start(host, "db", &list(["db"; 3]), "");
+    }
+    await_failures(&HOSTS);
+    blames_the_first_start(&doctor(), "the same name");
+    etcdplan(&format!("adopt {} -o shared-name.yaml", from_host()), 0).mentions(&["3 members"]);
+
+    println!("== the hosts wait for a cluster to join");
+    let members = list(["h1", "h2", "h3"]);
+    for host in HOSTS {
+        start(host, &format!("h{host}"), &members, "ETCD_INITIAL_CLUSTER_STATE=existing");
+    }
+    await_failures(&HOSTS);
+    blames_the_first_start(&doctor(), "no cluster to join");
+
+    println!("== a bootstrap ignores the databases of those attempts");
+    etcdplan(&format!("adopt {} --name bed -o {TOPOLOGY}", from_host()), 0);
+    plan("--bootstrap", 0);
+
+    println!("== two members start, and the third has a wrong name");
+    for (host, name) in [(1, "h1"), (2, "h2"), (3, "localhost")] {
+        start(host, name, &members, "");
+    }
+    await_failures(&[3]);
+    await_write(1);
+    blames_the_first_start(&doctor(), "`ETCD_NAME=h3`");
+    start(3, "h3", &members, "");
+    await_write(3);
+
+    a_second_address();
+    moved_listeners();
+    a_foreign_caller_of_etcd_3_4(&members);
+    an_only_member_at_localhost();
+}
+
+fn a_second_address() {
+    println!("== a member gets another address of its own host");
+    run(3, "ip address add 10.77.0.23/24 dev eth0");
+    edit_member(3, |h3| {
+        h3["peerURLs"][0] = "http://10.77.0.23:2380".into();
+        h3["clientURLs"][0] = "http://10.77.0.23:2379".into();
+        h3["host"]["address"] = address(3).into();
+    });
+    let refused = plan("", 3);
+    refused.mentions(&["data: inPlace"]);
+    assert!(!refused.all.contains("member.old"), "the member's own data is to be renamed");
+}
+
+fn moved_listeners() {
+    let tls = ["CERT_FILE=/etc/etcd/server.crt", "KEY_FILE=/etc/etcd/server.key"];
+    let tls = tls.map(|setting| format!("$aETCD_PEER_{setting}")).join("\n");
+    for change in [format!("/_PEER_URLS/s/http:/https:/\n{tls}"), "s/:2380/:2390/g".to_owned()] {
+        println!("== all members are restarted after `sed {change}`");
+        for host in HOSTS {
+            run(host, &format!("sed -i.good '{change}' /etc/default/etcd; {KILL}"));
+        }
+        for host in HOSTS {
+            run(host, "systemctl restart --no-block etcd");
+        }
+        wait_for("the advice", || doctor().all.contains("its peers dial").then_some(()));
+        let advice = doctor().all.replace("\n  ", " ");
+        for host in HOSTS {
+            let back = format!("back to `http://{}:2380`", address(host));
+            assert!(advice.contains(&back), "{advice}");
+            run(host, &format!("mv /etc/default/etcd.good /etc/default/etcd; {KILL}"));
+            run(host, "systemctl restart --no-block etcd");
+        }
+        await_write(1);
+    }
+}
+
+/// That version logs to the journal with neither a time nor a level in its messages.
+fn a_foreign_caller_of_etcd_3_4(members: &str) {
+    println!("== etcd 3.4 is called by a member of another cluster");
+    for host in HOSTS {
+        clear(host);
+        let replace = "cd /usr/bin && mv etcd etcd.good && cat >etcd && chmod 755 etcd";
+        bed::run_with_input(host, replace, &Program::release("3.4.").path("etcd"));
+    }
+    let (first_two, _) = members.rsplit_once(',').unwrap();
+    for (host, list) in [(1, first_two), (2, first_two), (3, members)] {
+        start(host, &format!("h{host}"), list, "");
+    }
+    await_write(1);
+    wait_for("the note", || doctor().all.contains("W0790").then_some(()));
+    for host in HOSTS {
+        clear(host);
+        run(host, "mv /usr/bin/etcd.good /usr/bin/etcd");
+    }
+}
+
+fn an_only_member_at_localhost() {
+    println!("== the package has started etcd before it was configured");
+    run(1, ": >/etc/default/etcd; systemctl reset-failed; systemctl start etcd");
+    let url = format!("http://{}:2380", address(1));
+    start(1, "h1", &format!("h1={url}"), "");
+    await_write(1);
+    doctor().mentions(&["W0738", "data: inPlace", "--allow-outage"]);
+
+    etcdplan(&format!("adopt {} --name bed --force -o {TOPOLOGY}", from_host()), 0);
+    edit(|file| {
+        file["policy"]["minHealthyTime"] = operator::MIN_HEALTHY_TIME.into();
+        file["members"][0]["peerURLs"][0] = url.as_str().into();
+        file["members"][0]["data"] = "inPlace".into();
+    });
+    apply("--allow-outage", 0);
+    assert!(!doctor().all.contains("W0738"));
+}
+
+const KILL: &str = "systemctl kill -s KILL etcd; systemctl stop etcd; systemctl reset-failed";
+
+fn clear(host: usize) {
+    run(host, &format!("{KILL}; rm -rf /var/lib/etcd/*"));
+}
+
+fn list(names: [&str; 3]) -> String {
+    HOSTS.map(|host| format!("{}=http://{}:2380", names[host - 1], address(host))).join(",")
+}
+
+fn start(host: usize, name: &str, list: &str, more: &str) {
+    let url = |port| format!("http://{}:{port}", address(host));
+    let (peer, client) = (url(2380), url(2379));
+    let settings = format!(
+        "ETCD_NAME={name}\nETCD_INITIAL_CLUSTER={list}\n\
+         ETCD_LISTEN_PEER_URLS={peer}\nETCD_INITIAL_ADVERTISE_PEER_URLS={peer}\n\
+         ETCD_LISTEN_CLIENT_URLS={client}\nETCD_ADVERTISE_CLIENT_URLS={client}\n{more}\n"
+    );
+    bed::write(host, "/etc/default/etcd", &settings);
+    run(host, "systemctl reset-failed; systemctl restart --no-block etcd");
+}
+
+fn await_failures(hosts: &[usize]) {
+    for host in hosts {
+        let state = || run(*host, "systemctl is-failed etcd || true");
+        wait_for("a failed start", || (state().trim() == "failed").then_some(()));
+    }
+}
+
+fn await_write(host: usize) {
+    let put = format!("etcdctl --endpoints {}:2379 put key value 2>&1 || true", address(host));
+    wait_for("a write", || run(host, &put).contains("OK").then_some(()));
+}
+
+fn from_host() -> String {
+    format!("--from-host {} --ssh-config {}", address(1), folder().join("ssh/config").display())
+}
+
+fn doctor() -> Output {
+    Run::start(&format!("doctor {} --window 1s -v", from_host())).finish()
+}
+
+fn blames_the_first_start(doctor: &Output, cause: &str) {
+    let report = doctor.all.replace("\n  ", " ");
+    assert!(report.contains("[W0737]") && report.contains(cause), "{report}");
+    assert!(!report.contains("lost its data") && !report.contains("--lost"), "{report}");
+}
