@@ -280,6 +280,21 @@ fn v2_keys_are_refused_until_they_are_deleted() {
 }
 
 #[test]
+#[ignore = "upgrades: needs 3.5 and 3.6"]
+fn a_resumed_upgrade_repeats_its_raft_snapshots_only_if_the_v2_api_is_served() {
+    let [old, new] = ["3.5.", "3.6."].map(Program::release);
+    for serves_v2 in [false, true] {
+        let sandbox = Sandbox::up(&old);
+        sandbox.set("ETCD_SNAPSHOT_COUNT", "10");
+        sandbox.set("ETCD_ENABLE_V2", &serves_v2.to_string());
+        sandbox.apply("--restart all", 0);
+        sandbox.choose(&new);
+        assert!(sandbox.apply("--until 1", 0).contains("appended "));
+        assert_eq!(sandbox.finish(&new).contains("appended "), serves_v2);
+    }
+}
+
+#[test]
 #[ignore = "upgrades: needs 3.4 and 3.5"]
 fn authentication_is_seen_and_survives_the_way_to_3_5() {
     let [old, new] = ["3.4.", "3.5."].map(Program::release);

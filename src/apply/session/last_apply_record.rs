@@ -111,9 +111,11 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             self.progress.inherit(earlier, observation);
             self.choose_canaries();
             self.auxiliary.prepared.hashed.clone_from(&earlier.hashed);
-            self.auxiliary.prepared.inherit_snapshots(&earlier.snapshotted, self.plan, observation);
         }
 
+        if let Some(earlier) = earlier.as_ref().filter(|earlier| earlier.has_same_file(&own)) {
+            Box::pin(self.inherit_snapshots(earlier, observation)).await;
+        }
         if let Some(earlier) = &earlier {
             self.auxiliary.conversions.0.extend(&earlier.converted);
             self.auxiliary.skips.required = earlier.required_restarts(&own);

@@ -9,8 +9,10 @@ use crate::apply::session::ApplySession;
 use crate::backend::{Backend, Etcd as _, HostOperations as _, JournalLine};
 use crate::base::finding::{Code, Finding};
 use crate::cluster::member::Name;
-use crate::cluster::observation::LiveMember;
+use crate::cluster::observation::{LiveMember, Observation};
 use crate::drivers::CopyProgress;
+use crate::evidence::intent::Intent;
+use crate::evidence::v2::{V2Keys, WITHOUT_V2};
 use crate::plan::job::Job;
 use crate::plan::preparation::Preparation;
 
@@ -41,6 +43,18 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         }?;
         self.auxiliary.prepared.mark_done(preparation);
         Ok(())
+    }
+
+    /// Takes over the raft snapshots of an interrupted upgrade, unless a client may have sent a v2 request since.
+    pub(super) async fn inherit_snapshots(&mut self, earlier: &Intent, live: &Observation) {
+        if earlier.snapshotted.is_empty() {
+            return;
+        }
+        let mut old = live.clone();
+        old.members.retain(|member| member.version < Some(WITHOUT_V2));
+        if self.etcd.v2_keys(&old).await.iter().all(|answer| answer.keys == V2Keys::NotServed) {
+            self.auxiliary.prepared.inherit_snapshots(&earlier.snapshotted, self.plan, live);
+        }
     }
 
     /// Copies a member's data to its new host while the member is still running.
