@@ -62,7 +62,7 @@ fn amount_lost(remains: &RecoveryEvidence) -> Option<String> {
 
 /// Counts the revisions after the backup. Returns `None` if a restore may lie between the two: it moves the revision,
 /// and usually makes new member ids.
-pub(super) fn lost_revisions(remains: &RecoveryEvidence) -> Option<u64> {
+fn lost_revisions(remains: &RecoveryEvidence) -> Option<u64> {
     let survey = remains.survey_before_restore();
     let (backup, revisions) = (survey.backup.as_ref()?, remains.revisions()?);
     let count = revisions.live.checked_sub(revisions.backup)?;

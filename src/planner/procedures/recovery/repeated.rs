@@ -4,8 +4,8 @@
 //! A saved plan restores only once, because it names the cluster that it creates. A command line names none. So it only
 //! finishes a cluster that has a quorum, and restores a backup only over the cluster that the backup was taken from.
 
-use crate::base::finding::{Code, Finding};
-use crate::base::help::{Hint, HintPremise, HintSubcommand, HintTask};
+use crate::base::finding::{Code, Finding, Severity};
+use crate::base::help::{Hint, HintFlag, HintPremise, HintSubcommand, HintTask};
 use crate::cluster::member::{MemberId, Role};
 use crate::cluster::observation::Observation;
 use crate::cluster::op::Op;
@@ -91,8 +91,15 @@ impl RecoveredCluster {
 
 /// Replaces the refusals of an ordinary plan whose hints name flags that do not go with those of a recovery.
 pub(crate) fn check_hints_apply(plan: &Plan) -> Result<(), Finding> {
-    let needs_flags = [Code::DowngradeNotAllowed, Code::OutageNotAllowed];
-    if plan.findings.iter().any(|finding| finding.is_any_of(&needs_flags)) {
+    let is_of_changes =
+        |flag: &HintFlag| matches!(flag, HintFlag::AllowOutage | HintFlag::Downgrade);
+    let needs_flags = |finding: &Finding| {
+        let mut commands = finding.help.iter().filter_map(Hint::command);
+        finding.is_any_of(&[Code::DowngradeNotAllowed, Code::OutageNotAllowed])
+            || (finding.severity > Severity::Warning
+                && commands.any(|it| it.verb.is_none() && it.flags.iter().any(is_of_changes)))
+    };
+    if plan.findings.iter().any(needs_flags) {
         return Err(nothing_to_recover(Vec::new()));
     }
     Ok(())
