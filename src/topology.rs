@@ -91,6 +91,9 @@ pub struct Topology {
     pub hooks: Hooks,
 }
 
+/// The `cluster.name` that `adopt` writes if it knows none.
+pub(crate) const PLACEHOLDER_NAME: &str = "my-cluster";
+
 /// The cluster's identity, and the etcd version it should run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]

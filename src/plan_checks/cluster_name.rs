@@ -22,7 +22,7 @@ use crate::evidence::unread_keys::UnreadKeys;
 use crate::plan::Plan;
 use crate::plan::purpose::PlanPurpose;
 use crate::safety::troubles;
-use crate::topology::{DataPolicy, MemberSpec};
+use crate::topology::{DataPolicy, MemberSpec, PLACEHOLDER_NAME};
 
 /// The name in the cluster's record, if it has one, or why that record could not be read.
 pub(crate) type RecordedName<'a> = Result<Option<&'a str>, &'a UnreadKeys>;
@@ -127,6 +127,14 @@ impl Plan {
     /// Puts the file's name into a record. A plan that does not set the name only adds a first one, from a file that
     /// has a member of the cluster.
     pub(crate) fn record_name(&self, record: &mut SettingsRecord) {
+        // `doctor` advises such a file for one repair. Its name would lock the operator's real file out.
+        let is_repair = self.purpose() != PlanPurpose::Bootstrap
+            && (self.is_recovery()
+                || self.base.members.iter().any(|it| it.health != Health::Healthy));
+        if is_repair && self.topology.cluster.name == PLACEHOLDER_NAME {
+            return;
+        }
+
         let is_first = record.cluster_name.is_none() && self.keeps_a_member(&BTreeSet::new());
         if is_first || self.sets_name() {
             record.cluster_name = Some(self.topology.cluster.name.clone());

@@ -17,7 +17,7 @@ use crate::cluster::observation::Observation;
 use crate::drivers::DiscoveredRoute;
 use crate::evidence::given_settings::GivenSettings;
 use crate::evidence::hosts::{HostFacts, MemberSites, UnpublishedMember};
-use crate::topology::{Connect, SshAccess};
+use crate::topology::{Connect, PLACEHOLDER_NAME, SshAccess};
 
 pub(crate) use hosts::ReachedHosts;
 use settings::HostEnv;
@@ -119,7 +119,9 @@ impl TopologyFileWriter {
         self.line("cluster:");
         match name {
             Some(name) => self.line(&format!("  name: {}", scalar(name))),
-            None => self.line("  name: my-cluster                # choose a name"),
+            None => {
+                self.line(&format!("  name: {PLACEHOLDER_NAME}                # choose a name"))
+            }
         }
         if let Some(id) = live.cluster_id.known() {
             self.line(&format!("  id: \"{id}\"          # refuses any other cluster"));
