@@ -61,10 +61,11 @@ pub(crate) struct Decoded<'b> {
     /// The text without its byte order mark. Each invalid sequence is replaced with U+FFFD.
     pub text: Cow<'b, str>,
     pub is_valid: bool,
+    pub is_utf16: bool,
 }
 
 /// Decodes UTF-8, or UTF-16 if the bytes begin with its byte order mark.
 pub(crate) fn decode(bytes: &[u8]) -> Decoded<'_> {
-    let (text, _, has_errors) = encoding_rs::UTF_8.decode(bytes);
-    Decoded { text, is_valid: !has_errors }
+    let (text, encoding, has_errors) = encoding_rs::UTF_8.decode(bytes);
+    Decoded { text, is_valid: !has_errors, is_utf16: encoding != encoding_rs::UTF_8 }
 }

@@ -81,6 +81,10 @@ impl Url {
             return Err("write an IPv6 address in brackets");
         } else if !is_name(host) {
             return Err("invalid host name");
+        } else if host.chars().all(|c| c.is_ascii_digit() || c == '.')
+            && host.parse::<IpAddr>().is_err()
+        {
+            return Err("invalid IPv4 address");
         }
 
         match port.parse::<u16>() {

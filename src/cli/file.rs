@@ -29,7 +29,7 @@ use crate::topology::{self, Driver, SharedFiles, Topology, TopologyContents, Top
 
 pub(super) use write::{read_back, replace, save};
 
-/// After how many lines without a journal entry a file counts as something else.
+/// With more unreadable lines than this, a file is no journal.
 const MOST_FOREIGN_LINES: usize = 1000;
 
 /// A topology file, with its secrets and the other details that only the command line needs.
@@ -284,7 +284,9 @@ pub(super) fn journal(path: &Path) -> Result<ParsedJournal, Finding> {
     for (line, number) in text.lines().zip(1..).filter(|(line, _)| !line.trim().is_empty()) {
         match ParsedJournalLine::read(line).or_else(|| format1::journal_line(line)) {
             Some(line) => journal.lines.push(line),
-            None if journal.lines.is_empty() && number > MOST_FOREIGN_LINES => break,
+            None if journal.unreadable.len() == MOST_FOREIGN_LINES => {
+                return Err(unreadable(path, &"it is not a journal"));
+            }
             None => journal.unreadable.push(number),
         }
     }
@@ -318,7 +320,7 @@ fn is_plan(bytes: &[u8]) -> bool {
 /// Reads a whole file as text.
 pub(super) fn text(path: &Path, input: Input) -> Result<String, Finding> {
     let bytes = read(path, input)?;
-    let Decoded { text, is_valid: true } = decode(&bytes) else {
+    let Decoded { text, is_valid: true, .. } = decode(&bytes) else {
         let message = format!("`{}` is not UTF-8 text", path.display());
         return Err(Code::NotUtf8.error(message).help("check the path, or save it as UTF-8"));
     };

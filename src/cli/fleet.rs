@@ -79,21 +79,29 @@ impl Fleet {
         Ok(fleet)
     }
 
-    /// Reads the files like `for_change`, and sorts them by the repository's order file if there is one. With several
-    /// clusters, fails if that order omits one, or lists a path that does not exist.
+    /// Reads the files like `for_change`, and sorts them by the repository's order file if there is one.
     pub(crate) fn in_order(paths: &[PathBuf], is_recursive: bool) -> Result<Self, Finding> {
         let mut fleet = Self::for_change(paths, is_recursive)?;
-        let order = paths.first().map(|path| RolloutOrder::find(path)).transpose()?.flatten();
+        let order = fleet.find_order(paths)?;
         if let Some(order) = &order
             && fleet.clusters().len() > 1
         {
-            let mut valid = fleet.clusters().into_iter().filter(|file| file.contents.is_ok());
-            valid.try_for_each(|file| order.check_has(file))?;
-            order.check_entries_exist()?;
             fleet.files.sort_by_cached_key(|file| order.position(file));
             fleet.index_files();
         }
         Ok(Self { order, ..fleet })
+    }
+
+    /// Reads the order file. With several clusters, fails if it omits one, or lists a path that does not exist.
+    pub(super) fn find_order(&self, paths: &[PathBuf]) -> Result<Option<RolloutOrder>, Finding> {
+        let order = paths.first().map(|path| RolloutOrder::find(path)).transpose()?.flatten();
+        let clusters = self.clusters();
+        if let Some(order) = order.as_ref().filter(|_| clusters.len() > 1) {
+            let mut valid = clusters.into_iter().filter(|file| file.contents.is_ok());
+            valid.try_for_each(|file| order.check_has(file))?;
+            order.check_entries_exist()?;
+        }
+        Ok(order)
     }
 
     /// Reads the files like `in_order`, for an apply or a job of the pipeline. Fails if their order is undefined.

@@ -13,10 +13,12 @@ use crate::report::{Report, diagnostics, failure, github};
 use crate::topology::TopologyContents;
 
 pub(super) fn run(args: &ValidateArgs, console: Console) -> Result<Exit, Vec<Finding>> {
-    let fleet = Fleet::for_change(&[&args.files[..], &args.file].concat(), args.recursive)?;
+    let paths = [&args.files[..], &args.file].concat();
+    let fleet = Fleet::for_change(&paths, args.recursive)?;
     // Without `--recursive`, the files may be alternatives for one cluster.
     let duplicates = args.recursive.then(|| fleet.duplicates(&[]));
     let mut all = Vec::from_iter(fleet.skipped_folders.clone());
+    all.extend(args.recursive.then(|| fleet.find_order(&paths).err()).flatten());
     if args.format != ValidateFormat::Json {
         console.report(&all);
     }

@@ -17,12 +17,13 @@ use crate::drivers::subprocess::{self, OnLine, Pipe};
 use crate::plan::job::Job;
 use crate::topology::Topology;
 
-/// How much of one invocation's output is passed on as it arrives. It goes to the terminal and into the journal.
+/// How much of one invocation's output is passed on as it arrives.
 const MOST_LINES: usize = 20_000;
 const MOST_BYTES: usize = 4 << 20;
 
 /// How many of the last lines are passed on after that. They say why a program failed.
 const LAST_LINES: usize = 20;
+const LONGEST_LAST_LINE: usize = 64 << 10;
 
 /// One invocation of a hook or of an `exec` driver's program.
 pub(super) struct ProgramInvocation<'a> {
@@ -71,6 +72,10 @@ impl LimitedOutput {
             return on_line(pipe, line);
         }
 
+        if line.len() > LONGEST_LAST_LINE {
+            self.left_out += 1;
+            return;
+        }
         if self.last.len() == LAST_LINES {
             self.last.pop_front();
             self.left_out += 1;

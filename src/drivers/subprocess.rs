@@ -10,6 +10,7 @@ use tokio::io::{
     AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWriteExt as _, BufReader,
 };
 use tokio::process::{Child, Command};
+use tokio::task::coop::consume_budget;
 use tokio::time::{sleep, timeout};
 
 use crate::evidence::debug_log::LoggedOperation;
@@ -117,6 +118,8 @@ async fn forward_output(child: &mut Child, on_line: &mut OnLine<'_>) -> io::Resu
     let (mut out, mut err) = (OutputLines::new(out), OutputLines::new(err));
     let (mut out_is_open, mut err_is_open, mut ended) = (true, true, false);
     while out_is_open || err_is_open {
+        // Buffered lines need no wait, and the timeout is checked only at one.
+        consume_budget().await;
         let (pipe, line) = tokio::select! {
             line = out.next(), if out_is_open => (Pipe::Out, line),
             line = err.next(), if err_is_open => (Pipe::Err, line),

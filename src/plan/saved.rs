@@ -23,22 +23,22 @@ use crate::safety::Limits;
 
 const HELP: &str = "make the plan again: `etcdplan plan -f FILE -o PLAN`";
 
-/// The fields of a saved plan that are read first, because all others may differ in another format.
+/// The field of a saved plan that says whether this release can read the others.
 #[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct SavedPlanHeader {
-    format_version: String,
-    requires: Option<serde_json::Value>,
+struct SavedRequirements {
+    requires: Option<Requirements>,
 }
 
 impl Plan {
     /// Parses a saved plan. Fails if it is unreadable, needs a newer etcdplan, or was edited after it was made.
     pub fn from_json(text: &str) -> Result<Self, Vec<Finding>> {
-        json::read::<SavedPlanHeader>(text).map_err(unreadable)?.check_is_supported()?;
+        check_is_supported(text)?;
         let mut saved: Self = serde_json::from_str(text).map_err(unreadable)?;
         saved.restore_unstored_fields();
 
-        if !saved.is_intact(text) {
+        // The checks below build trees, so they get no text that is mostly unknown fields.
+        let is_padded = text.len() > 4 * json::write(&saved).len() + (256 << 10);
+        if is_padded || !saved.is_intact(text) {
             return Err(edited().into());
         }
         Ok(saved.consistent(text).ok_or_else(edited)?)
@@ -57,20 +57,18 @@ impl Plan {
     }
 }
 
-impl SavedPlanHeader {
-    fn check_is_supported(self) -> Result<(), Finding> {
-        let format = self.format_version;
-        if format != json::FORMAT_VERSION && format != json::EXTENDED_FORMAT_VERSION {
-            return Err(unsupported(format!("it has format {format}")));
-        }
-
-        let requires = self.requires.map(serde_json::from_value::<Requirements>).transpose();
-        let requires = requires.map_err(|error| unsupported(format!("in `requires`: {error}")))?;
-        if requires.unwrap_or_default().format_version() != format {
-            return Err(unreadable(format!("its `requires` does not fit format {format}")));
-        }
-        Ok(())
+fn check_is_supported(text: &str) -> Result<(), Finding> {
+    let format = json::format_version(text).map_err(unreadable)?;
+    if format != json::FORMAT_VERSION && format != json::EXTENDED_FORMAT_VERSION {
+        return Err(unsupported(format!("it has format {format}")));
     }
+
+    let SavedRequirements { requires } = serde_json::from_str(text)
+        .map_err(|error| unsupported(format!("in `requires`: {error}")))?;
+    if requires.unwrap_or_default().format_version() != format {
+        return Err(unreadable(format!("its `requires` does not fit format {format}")));
+    }
+    Ok(())
 }
 
 impl Plan {

@@ -33,7 +33,7 @@ pub(super) fn source(file: &str, bytes: &[u8]) -> Result<SourceText, Finding> {
         return Err(Input::Topology.too_large(file));
     }
 
-    let Decoded { text, is_valid } = decode(bytes);
+    let Decoded { text, is_valid, .. } = decode(bytes);
     let source = SourceText::new(file, &text);
     if !is_valid {
         let at = text.find(char::REPLACEMENT_CHARACTER).map(|at| at..at);

@@ -242,7 +242,7 @@ fn environment(
         env.iter().filter(|(name, value)| !value.is_empty() && identity(name).is_none())
     {
         let (key, at) = (SettingName::from_variable(name), format!("{at}/env/{}", escaped(name)));
-        if value.lines().count() > 1 {
+        if value.trim_end_matches(['\r', '\n']).contains(['\r', '\n']) {
             let help = "write it on one line, or put it into a file and set its path";
             let message = format!("the value of `{name}` has several lines");
             out.report(Code::InvalidSettingInFile, [&format!("{at}#")], message, help);

@@ -127,6 +127,9 @@ fn a_list_in_another_form_is_refused() {
             "{list}"
         );
     }
+    // PowerShell's `>`, and then `>>` of another shell.
+    write(&desk, "list", b"\xff\xfea\0\n\0all/dev/eu.yaml\n");
+    assert!(is_refused("etcdplan plan -f all --recursive --live seen --changed list"));
     // This is git's output without `--relative`.
     assert!(is_refused("cd all; echo all/dev/eu.yaml | etcdplan plan -f dev --changed -"));
 }

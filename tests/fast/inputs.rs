@@ -57,7 +57,13 @@ fn an_input_past_its_limit_is_refused_in_little_memory() {
         "values.json",
         format!(r#"{{"formatVersion":"1","a":[{}0]}}"#, r#"{"a":0},"#.repeat(600_000)),
     );
+    run(desk.path(), "etcdplan plan -f replace.yaml --live live.json -o plan.json");
+    let plan = fs::read_to_string(desk.path().join("plan.json")).unwrap();
+    let padding = format!(r#"{{"a":[{}0],"#, r#"{"a":{"a":{"a":0}}},"#.repeat(240_000));
+    write(&desk, "padded.json", plan.replacen('{', &padding, 1));
+
     for (command, refusal) in [
+        ("show padded.json", "changed after it was made"),
         ("validate - </dev/zero", "larger than 1 MiB"),
         ("plan -f same.yaml --live - </dev/zero", "larger than 64 MiB"),
         ("plan -f same.yaml --live live.json --changed - </dev/zero", "larger than 16 MiB"),
@@ -66,7 +72,7 @@ fn an_input_past_its_limit_is_refused_in_little_memory() {
         ("show values.json", "more than a million values"),
         ("apply values.json --yes", "more than a million values"),
     ] {
-        let told = run(desk.path(), &format!("ulimit -v 1000000; etcdplan {command}"));
+        let told = run(desk.path(), &format!("ulimit -v 800000; etcdplan {command}"));
         assert!(told.contains(refusal) && told.ends_with("exit code 1\n\n"), "{command}: {told}");
     }
 }

@@ -26,6 +26,7 @@ fn judges_as_etcd_does() {
         ("http://a:1/", "only scheme, host and port are allowed"),
         ("http://u@a:1", "the user belongs in `--user` or `connect.user`"),
         ("http://[fe80::1%eth0]:1", "write a zone after %25: [fe80::1%25eth0]"),
+        ("http://192.0.2.300:1", "invalid IPv4 address"),
         ("http://[a]:1", "invalid IPv6 address"),
         ("http://${HOST}:1", "invalid host name"),
     ] {

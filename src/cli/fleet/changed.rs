@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use crate::base::finding::Finding;
-use crate::base::input::{Input, decode};
+use crate::base::input::{Decoded, Input, decode};
 use crate::cli::file;
 use crate::cli::fleet::{Fleet, FleetFile, resolved};
 use crate::report::code;
@@ -22,7 +22,7 @@ impl ChangedPaths {
     /// misread name would silently skip a cluster.
     pub(in crate::cli) fn read(list: &Path, fleet: &Fleet) -> Result<Self, Finding> {
         let bytes = file::read(list, Input::PathList)?;
-        let text = decode(&bytes).text;
+        let Decoded { text, is_utf16, .. } = decode(&bytes);
         let help = "write the list with `git diff --name-only --relative --no-renames -z`";
         let refusal = |reason: &str, entry: &str| {
             let start: String = entry.trim().chars().take(80).collect();
@@ -40,8 +40,11 @@ impl ChangedPaths {
             let name =
                 Path::new(if separator == Separator::Line { entry.trim_ascii() } else { entry });
             let path = resolved(name);
+            // UTF-8 that was appended to UTF-16 reads as Chinese characters.
+            let is_garbled = is_utf16 && !entry.is_ascii();
+            let garbled = is_garbled.then_some("it seems to mix UTF-16 with another encoding");
             if !known.exists_or_is_read(&path)
-                && let Some(reason) = known.why_not_a_path(entry, separator)
+                && let Some(reason) = garbled.or_else(|| known.why_not_a_path(entry, separator))
             {
                 return Err(refusal(reason, entry));
             }
