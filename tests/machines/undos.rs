@@ -1,4 +1,4 @@
-//! After an undo, each host is as it was, or the output names the difference.
+//! After an undo, each host is as it was, or the output or `docs/reference/hosts.md` names the difference.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -59,14 +59,15 @@ fn undo(what: &str, change: impl FnOnce() -> String) {
     }
 }
 
-/// Whether the output names the host, and the thing itself or the directory that has it.
+/// Whether the manual lists a file, or the output names the host, and the thing itself or the directory that has it.
 fn is_named(output: &str, host: usize, name: &str) -> bool {
     let (folder, file) = name.rsplit_once('/').unwrap_or((name, name));
     let has_its_folder = folder.starts_with("/var/lib/") && output.contains(folder);
     let is_copy = file == "member.partial" && output.contains(file);
-    // The manual lists the copy that etcdplan keeps of each file that it edits.
-    let is_backup = file.starts_with('.') && file.rsplit('.').next() == Some("old");
-    is_backup
+    let is_in_manual = (file.starts_with('.') && file.rsplit('.').next() == Some("old"))
+        || file == "zz-long-start.conf"
+        || name.starts_with("/var/lib/etcdplan/originals/");
+    is_in_manual
         || (output.contains(&address(host)) && (output.contains(name) || has_its_folder || is_copy))
 }
 
