@@ -120,7 +120,7 @@ impl TopologyFileWriter {
         match name {
             Some(name) => self.line(&format!("  name: {}", scalar(name))),
             None => {
-                self.line(&format!("  name: {PLACEHOLDER_NAME}                # choose a name"))
+                self.line(&format!("  name: {PLACEHOLDER_NAME}                # choose a name"));
             }
         }
         if let Some(id) = live.cluster_id.known() {

@@ -83,7 +83,7 @@ fn a_variable_with_several_lines_blocks_only_changes() {
     let file = fs::read_to_string(desk.path().join("same.yaml")).unwrap();
     let file = file.replace("10.0.0.", "127.99.0.");
     let with = |value: &str| {
-        write(&desk, "env.yaml", format!("{file}host:\n  env:\n    A_PEM: |\n{value}"))
+        write(&desk, "env.yaml", format!("{file}host:\n  env:\n    A_PEM: |\n{value}"));
     };
 
     with("      one\n");

@@ -167,13 +167,13 @@ impl DiagnosedHost<'_> {
 
         let keeps_host = listener.is_wildcard() || listed.has_host_name();
         let back = if keeps_host { listed.on_host(listener.host()) } else { listed.clone() };
-        let (listen, advertise) = (SettingName::LISTEN_PEER_URLS, SettingName::PEER_URLS);
+        let (bind, advertise) = (SettingName::LISTEN_PEER_URLS, SettingName::PEER_URLS);
         let repair = if self.own_urls()?.0.contains(listed) {
-            format!("set `{listen}` back to `{back}`")
+            format!("set `{bind}` back to `{back}`")
         } else if keeps_host {
-            format!("set `{listen}` back to `{back}`, and `{advertise}` to `{listed}`")
+            format!("set `{bind}` back to `{back}`, and `{advertise}` to `{listed}`")
         } else {
-            format!("set `{listen}` and `{advertise}` back to `{listed}`")
+            format!("set `{bind}` and `{advertise}` back to `{listed}`")
         };
 
         let evidence = vec![

@@ -94,55 +94,7 @@ pub(super) fn belongs_to_member(start: &StartContext<'_>) -> Vec<Finding> {
     };
 
     if let Some(owner) = data.owner.filter(|owner| Some(*owner) != own && !has_joined(owner)) {
-        if replaced.is_some_and(|(lost, new)| ![lost, new].contains(&owner.cluster)) {
-            let evidence = format!("`{}` has data of cluster {}", start.host(), owner.cluster);
-            return another_recovery(evidence).into();
-        }
-
-        let is_itself = |live: &LiveMember| {
-            let mut addresses = start.facts.machine.addresses.values().flatten();
-            (live.id, job.cluster) == (owner.member, Some(owner.cluster))
-                && live.name.as_ref() == Some(member)
-                && job.entry.iter().all(|entry| !entry.peer_urls.shares_host(&live.peer_urls))
-                && addresses.any(|address| address == live.peer_urls.first_host())
-        };
-        if start.members.iter().any(is_itself) {
-            let stay = format!("to give {member} that address, add `data: inPlace` to its entry");
-            return start
-                .refusal(format!("this is another address of the host on which {member} runs"))
-                .detail(format!("`{path}` has its data"))
-                .help(HintTask::StayInPlace.say(stay).about([member]).edits_file())
-                .into();
-        }
-
-        let stays = |live: &&LiveMember| {
-            live.id == owner.member
-                && Some(owner.cluster) == job.cluster
-                && live.health == Health::Healthy
-                && live.name.as_ref() != Some(member)
-        };
-        if let Some(other) = start.members.iter().find(stays) {
-            return start
-                .refusal(format!(
-                    "`{path}` has the data of another member, {other}, which is running"
-                ))
-                .help(HintTask::CorrectSetup.say(format!("correct the `host.address` of {member}")))
-                .help(HintPremise::Mistake.say(
-                    "if the member belongs elsewhere on this host: `host.unit`, `host.dataDir`",
-                ))
-                .into();
-        }
-
-        let rename =
-            shell_words::join(["mv", &format!("{path}/member"), &format!("{path}/member.old")]);
-        return start
-            .refusal(format!("`{path}` has the data of another member, and not that of {member}"))
-            .detail(format!("it is member {} of cluster {}", owner.member, owner.cluster))
-            .help(HintPremise::Mistake.say("if the member belongs elsewhere on this host: `host.unit`, `host.dataDir`"))
-            .help(HintPremise::Confirmed.say(format!(
-                "if nobody needs that data, stop its etcd and rename the directory: `{rename}`"
-            )).asks(HintTask::StopForeignEtcd).asks(HintTask::MoveForeignData))
-            .into();
+        return foreign_data(start, owner).into();
     }
 
     if start.facts.process.as_ref().is_some_and(|it| it.has_deleted_database) && !job.is_new() {
@@ -189,6 +141,66 @@ pub(super) fn belongs_to_member(start: &StartContext<'_>) -> Vec<Finding> {
             refusal.help(Hint::replace_if_lost(member)).into()
         }
     }
+}
+
+/// The refusal for a data directory that belongs to `owner`, and not to the member that would start.
+fn foreign_data(start: &StartContext<'_>, owner: WalOwner) -> Finding {
+    let (job, member, path) = (start.job, &start.job.member, &start.facts.data.path);
+    if job.kind.replaced_cluster().is_some_and(|(lost, new)| ![lost, new].contains(&owner.cluster))
+    {
+        let evidence = format!("`{}` has data of cluster {}", start.host(), owner.cluster);
+        return another_recovery(evidence);
+    }
+
+    let is_itself = |live: &LiveMember| {
+        let mut addresses = start.facts.machine.addresses.values().flatten();
+        (live.id, job.cluster) == (owner.member, Some(owner.cluster))
+            && live.name.as_ref() == Some(member)
+            && job.entry.iter().all(|entry| !entry.peer_urls.shares_host(&live.peer_urls))
+            && addresses.any(|address| address == live.peer_urls.first_host())
+    };
+    if start.members.iter().any(is_itself) {
+        let stay = format!("to give {member} that address, add `data: inPlace` to its entry");
+        return start
+            .refusal(format!("this is another address of the host on which {member} runs"))
+            .detail(format!("`{path}` has its data"))
+            .help(HintTask::StayInPlace.say(stay).about([member]).edits_file());
+    }
+
+    let stays = |live: &&LiveMember| {
+        live.id == owner.member
+            && Some(owner.cluster) == job.cluster
+            && live.health == Health::Healthy
+            && live.name.as_ref() != Some(member)
+    };
+    if let Some(other) = start.members.iter().find(stays) {
+        return start
+            .refusal(format!("`{path}` has the data of another member, {other}, which is running"))
+            .help(HintTask::CorrectSetup.say(format!("correct the `host.address` of {member}")))
+            .help(
+                HintPremise::Mistake.say(
+                    "if the member belongs elsewhere on this host: `host.unit`, `host.dataDir`",
+                ),
+            );
+    }
+
+    let rename =
+        shell_words::join(["mv", &format!("{path}/member"), &format!("{path}/member.old")]);
+    start
+        .refusal(format!("`{path}` has the data of another member, and not that of {member}"))
+        .detail(format!("it is member {} of cluster {}", owner.member, owner.cluster))
+        .help(
+            HintPremise::Mistake
+                .say("if the member belongs elsewhere on this host: `host.unit`, `host.dataDir`"),
+        )
+        .help(
+            HintPremise::Confirmed
+                .say(format!(
+                    "if nobody needs that data, stop its etcd and rename the directory: `{rename}`"
+                ))
+                .asks(HintTask::StopForeignEtcd)
+                .asks(HintTask::MoveForeignData),
+        )
 }
 
 fn deleted_database(start: &StartContext<'_>) -> Finding {

@@ -71,8 +71,8 @@ fn what_a_backup_lacks(roster: &Roster<'_>, backup: &Backup) -> Vec<Finding> {
     let mut lacks = loss::of_restore(roster.remains);
     let intact = roster.members.iter().filter(|it| it.data().is_some_and(|it| it.flaw.is_none()));
     let intact: Vec<_> = intact.map(|entry| &entry.name).collect();
-    let is_newer = roster.remains.revisions().is_some_and(|it| it.live > it.backup);
-    if is_newer && !intact.is_empty() {
+    let may_be_newer = roster.remains.revisions().is_none_or(|it| it.live > it.backup);
+    if may_be_newer && !intact.is_empty() {
         let keep = format!("to keep the writes on the disk of {}, omit `--backup`", listed(intact));
         lacks = lacks.help(HintPremise::OtherGoal.say(keep));
     }
