@@ -58,7 +58,7 @@ pub(crate) use facts::{
 pub(crate) use generated_files::GeneratedFile;
 pub(crate) use kubespray::{KubesprayFile, MemberCertificate};
 pub(crate) use last_start::HostReport;
-pub(crate) use last_start::{EtcdProcessState, LastStart, OpenFiles, UnusedData};
+pub(crate) use last_start::{EarlierCluster, EtcdProcessState, LastStart, OpenFiles, UnusedData};
 pub(crate) use probed_entry::ProbedEntry;
 pub use readiness::ProbeScope;
 pub(crate) use readiness::{

@@ -86,7 +86,8 @@ fn an_archive_with_far_more_than_a_backup_is_refused() {
     let mut header = tar::Header::new_gnu();
     header.set_size(5 << 30);
     header.set_cksum();
-    let refusal = read(&[header.as_bytes(), &vec![0; 1 << 20]].concat()).unwrap_err().to_string();
+    let refusal =
+        read(&[header.as_bytes(), &vec![0; 1 << 20][..]].concat()).unwrap_err().to_string();
     assert!(refusal.contains("more than 4 GiB"), "{refusal}");
 }
 

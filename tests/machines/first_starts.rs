@@ -11,6 +11,9 @@ const HOSTS: [usize; 3] = [1, 2, 3];
 pub(crate) fn story(_: &Layout) {
     operator::install();
     HOSTS.into_iter().for_each(clear);
+    for host in HOSTS {
+        run(host, "journalctl --rotate --vacuum-time 1us");
+    }
 
     println!("== all hosts have one name");
     for host in HOSTS {
@@ -32,6 +35,15 @@ pub(crate) fn story(_: &Layout) {
     etcdplan(&format!("adopt {} --name bed -o {TOPOLOGY}", from_host()), 0);
     plan("--bootstrap", 0);
 
+    println!("== only one member is started");
+    HOSTS.into_iter().for_each(clear);
+    for host in [2, 3] {
+        configure(host, &format!("h{host}"), &members, "");
+    }
+    start(1, "h1", &members, "");
+    wait_for("the advice", || doctor().all.contains("has not formed yet").then_some(()));
+    blames_the_first_start(&doctor(), "start etcd on");
+
     println!("== two members start, and the third has a wrong name");
     for (host, name) in [(1, "h1"), (2, "h2"), (3, "localhost")] {
         start(host, name, &members, "");
@@ -44,6 +56,7 @@ pub(crate) fn story(_: &Layout) {
 
     a_second_address();
     moved_listeners();
+    hosts_that_have_served(&members);
     a_foreign_caller_of_etcd_3_4(&members);
     an_only_member_at_localhost();
 }
@@ -82,6 +95,31 @@ fn moved_listeners() {
         }
         await_write(1);
     }
+}
+
+fn hosts_that_have_served(members: &str) {
+    let warns_first = |sign: &str| {
+        await_failures(&HOSTS);
+        let report = doctor().all.replace("\n  ", " ");
+        let first_hint = report.split("help: ").nth(1).unwrap_or_default();
+        assert!(report.contains(sign) && first_hint.contains("start nothing"), "{report}");
+        assert!(!report.contains("for the first time"), "{report}");
+    };
+
+    println!("== the data is moved away, and the settings are not changed");
+    for host in HOSTS {
+        run(host, &format!("{KILL}; mkdir -p /srv; mv /var/lib/etcd /srv/etcd-data"));
+        run(host, "systemctl start --no-block etcd");
+    }
+    warns_first("`/srv/etcd-data/default/member` has the data");
+
+    println!("== the data is deleted, and the names are wrong");
+    for host in HOSTS {
+        run(host, "mv /srv/etcd-data /var/lib/etcd");
+        clear(host);
+        start(host, "localhost", members, "");
+    }
+    warns_first("has served in a cluster");
 }
 
 /// That version logs to the journal with neither a time nor a level in its messages.
@@ -133,6 +171,11 @@ fn list(names: [&str; 3]) -> String {
 }
 
 fn start(host: usize, name: &str, list: &str, more: &str) {
+    configure(host, name, list, more);
+    run(host, "systemctl reset-failed; systemctl restart --no-block etcd");
+}
+
+fn configure(host: usize, name: &str, list: &str, more: &str) {
     let url = |port| format!("http://{}:{port}", address(host));
     let (peer, client) = (url(2380), url(2379));
     let settings = format!(
@@ -141,7 +184,6 @@ fn start(host: usize, name: &str, list: &str, more: &str) {
          ETCD_LISTEN_CLIENT_URLS={client}\nETCD_ADVERTISE_CLIENT_URLS={client}\n{more}\n"
     );
     bed::write(host, "/etc/default/etcd", &settings);
-    run(host, "systemctl reset-failed; systemctl restart --no-block etcd");
 }
 
 fn await_failures(hosts: &[usize]) {

@@ -30,7 +30,7 @@ impl RolloutOrder {
             if file.is_file() {
                 let bytes = file::read(&file, Input::PathList)?;
                 let text = decode(&bytes).text;
-                let lines = text.lines().map(str::trim);
+                let lines = text.split(['\r', '\n']).map(str::trim);
                 let lines = lines.filter(|line| !line.is_empty() && !line.starts_with('#'));
                 let paths = lines.map(|line| in_resolved_folder(&folder.join(line))).collect();
                 return Ok(Some(Self::new(file, paths)));

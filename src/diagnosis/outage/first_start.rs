@@ -4,13 +4,15 @@ use std::collections::BTreeSet;
 
 use super::{DiagnosedHost, Incident, IncidentRemedy, OutageContext};
 use crate::base::finding::Code;
-use crate::base::help::{Hint, HintFlag, HintPremise, HintTask};
+use crate::base::help::{Hint, HintFlag, HintOrder, HintPremise, HintTask};
 use crate::base::text::{Text, listed};
 use crate::cluster::observation::BOOTSTRAP_TOKEN;
 use crate::etcd_config::InitialCluster;
 use crate::evidence::default_ids::DEFAULT_IDS;
-use crate::evidence::hosts::{DataState, EtcdProcessState, HostFacts, ListedMount};
+use crate::evidence::hosts::{DataState, EarlierCluster, EtcdProcessState, HostFacts, ListedMount};
 use crate::host_checks::start_obstacles::FailureCause;
+
+const LOOK_FOR_DATA: &str = "start nothing, and look for its data: `etcdplan explain W0737`";
 
 /// The evidence of why first starts fail, and the repairs.
 #[derive(Default)]
@@ -21,14 +23,13 @@ struct FirstStartFaults {
 }
 
 impl OutageContext<'_> {
-    /// Returns an incident if no host has ever served, and the hosts show why. Without such a cause, empty hosts may as
-    /// well have lost their data.
+    /// Returns an incident if no host has data, and the hosts show why etcd does not serve. Without such a cause, empty
+    /// hosts may as well have lost their data.
     pub(super) fn unformed_cluster(&self) -> Option<Incident> {
         let has_id = self.file.exists && self.file.topology.cluster.id.is_some();
-        let (mut read, unread): (Vec<_>, Vec<_>) =
-            self.places.iter().partition(|place| place.probed.is_some());
+        let mut read: Vec<_> = self.places.iter().filter(|it| it.probed.is_some()).collect();
         read.sort_by_key(|place| &place.site.host);
-        if has_id || self.has_quorum() || !read.iter().all(|place| place.has_never_served()) {
+        if has_id || self.has_quorum() || !read.iter().all(|place| place.has_no_data()) {
             return None;
         }
 
@@ -38,12 +39,12 @@ impl OutageContext<'_> {
         }
         faults.add_disagreement(&read);
         faults.add_lack_of_a_founder(&read);
+        let doubts: Vec<_> = self.places.iter().flat_map(DiagnosedHost::doubts).collect();
         if faults.repairs.is_empty() {
-            return None;
+            return if doubts.is_empty() { waiting_founders(&read) } else { None };
         }
 
         faults.discard_earlier_attempt(&read);
-        faults.evidence.extend(unread.iter().map(|place| place.at_host("the host was not read")));
         let is_ours = |place: &&DiagnosedHost<'_>| {
             place.initial_cluster().is_some_and(|it| it.token.starts_with(BOOTSTRAP_TOKEN))
         };
@@ -53,14 +54,12 @@ impl OutageContext<'_> {
             HintTask::RestartAll.say("start etcd on all hosts together: each waits for a majority")
         };
 
-        let message = "the cluster cannot start for the first time".to_owned();
-        let mut incident = faults.into_incident(message, &read, start);
-        incident.finding.help.push(
-            Hint::alternative("if this cluster has served before")
-                .provided(HintPremise::DataOfMajorityIsLost)
-                .say("start nothing, and look for its data: `etcdplan explain W0737`"),
-        );
-        Some(incident)
+        Some(if doubts.is_empty() {
+            faults.into_new_cluster("the cluster cannot start for the first time", &read, start)
+        } else {
+            faults.evidence.splice(0..0, doubts);
+            faults.into_doubtful_cluster(&read, start)
+        })
     }
 
     /// Returns an incident for the founding members of a serving cluster that have never started. etcd lists their names
@@ -69,7 +68,7 @@ impl OutageContext<'_> {
         let is_absent = |place: &&DiagnosedHost<'_>| {
             place.member.iter().any(|it| it.name.is_some() && it.client_urls.is_empty())
                 && place.site.owner().is_none()
-                && place.has_never_served()
+                && place.has_no_data()
         };
         let absent: Vec<_> = self.places.iter().filter(is_absent).collect();
         if absent.is_empty() || !self.has_quorum() {
@@ -118,6 +117,25 @@ impl OutageContext<'_> {
             faults.add(place, fault.evidence, fault.repairs);
         }
     }
+}
+
+/// Returns an incident if the settings are right, but too few of the founding members were started.
+fn waiting_founders(places: &[&DiagnosedHost<'_>]) -> Option<Incident> {
+    let hosts_with = |state: EtcdProcessState| -> Vec<_> {
+        let places = places.iter().filter(|it| it.probed.is_some_and(|it| it.1.state == state));
+        places.map(|place| format!("`{}`", place.site.host)).collect()
+    };
+    let (waiting, stopped) =
+        (hosts_with(EtcdProcessState::Running), hosts_with(EtcdProcessState::Stopped));
+    if waiting.is_empty() || stopped.is_empty() || waiting.len() + stopped.len() < places.len() {
+        return None;
+    }
+
+    let (waiting, stopped) = (listed(waiting), listed(stopped));
+    let evidence = format!("etcd waits for a majority on {waiting}, and does not run on {stopped}");
+    let faults = FirstStartFaults { evidence: vec![evidence.into()], repairs: Vec::new() };
+    let start = HintTask::StartIfDown.say(format!("start etcd on {stopped}"));
+    Some(faults.into_new_cluster("the cluster has not formed yet", places, start))
 }
 
 impl FirstStartFaults {
@@ -196,6 +214,42 @@ impl FirstStartFaults {
         );
     }
 
+    /// Advises the repairs first, because nothing shows that the cluster has ever served.
+    fn into_new_cluster(
+        self,
+        message: &str,
+        places: &[&DiagnosedHost<'_>],
+        mut start: Hint,
+    ) -> Incident {
+        start.conditions.push("if this is a new cluster".to_owned());
+        let mut incident =
+            self.into_incident(message.to_owned(), places, start.provided(HintPremise::Confirmed));
+        incident.finding.help.push(
+            Hint::alternative("if this cluster has served before")
+                .provided(HintPremise::DataOfMajorityIsLost)
+                .say(LOOK_FOR_DATA),
+        );
+        incident
+    }
+
+    /// Advises the search for data first. After the repairs, a supervisor may start an empty cluster with the old ids.
+    fn into_doubtful_cluster(self, places: &[&DiagnosedHost<'_>], start: Hint) -> Incident {
+        let message = "etcd cannot start, and would create an empty cluster if it did";
+        let mut incident = self.into_incident(message.to_owned(), places, start);
+        let help = &mut incident.finding.help;
+        for repair in help.iter_mut() {
+            repair.order = HintOrder::Next;
+        }
+        if let Some(first) = help.first_mut() {
+            first.order = HintOrder::Alternative;
+            first.title = Some("only if you want a new, empty cluster".to_owned());
+            first.premises.insert(0, HintPremise::Confirmed);
+        }
+        let search = HintPremise::DataOfMajorityIsLost.when("if this cluster has served before");
+        help.insert(0, search.say(LOOK_FOR_DATA));
+        incident
+    }
+
     fn into_incident(
         self,
         message: String,
@@ -226,8 +280,19 @@ impl DiagnosedHost<'_> {
         (!initial.urls().is_empty()).then_some(initial)
     }
 
-    /// Whether the host has no write of any member, and no sign of data elsewhere.
-    fn has_never_served(&self) -> bool {
+    /// Returns the reasons to doubt that this host is new.
+    fn doubts(&self) -> Vec<Text> {
+        let Some((_, last)) = self.probed else {
+            return vec![self.at_host("the host was not read, and may have the cluster's data")];
+        };
+        let EarlierCluster { had_leader, data } = &last.earlier_cluster;
+        let logged = had_leader.then(|| "its log shows that it has served in a cluster".to_owned());
+        let found = data.iter().map(|path| format!("`{path}` has the data of an etcd member"));
+        found.chain(logged).map(|doubt| self.at_host(&doubt)).collect()
+    }
+
+    /// Whether the host has no write of any member in the places that etcd and etcdplan use.
+    fn has_no_data(&self) -> bool {
         let Some((facts, last)) = self.probed else { return false };
         let HostFacts { data, boot, .. } = facts;
         let is_empty = data.state == DataState::Empty && !data.is_guess;

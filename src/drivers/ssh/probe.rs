@@ -205,8 +205,12 @@ async fn probe_all(
                         Some(_) => LastStartRelevance::Witness,
                         None => LastStartRelevance::Down,
                     };
-                    last_start =
-                        Some(inventory.session.last_start(&facts, own.as_ref(), concern).await?);
+                    let mut last =
+                        inventory.session.last_start(&facts, own.as_ref(), concern).await?;
+                    if facts.data.first_entry.is_none() && !live.members.iter().any(serves) {
+                        last.earlier_cluster = inventory.session.earlier_cluster(&facts).await?;
+                    }
+                    last_start = Some(last);
                 }
                 Ok(facts)
             };

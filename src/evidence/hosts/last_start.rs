@@ -48,9 +48,22 @@ pub(crate) struct LastStart {
     /// The paths and owners of etcd data in the usual locations, if the member's own data is missing or incomplete.
     pub other_data: Vec<(String, WalOwner)>,
     pub unused_data: Vec<UnusedData>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub earlier_cluster: EarlierCluster,
     /// The unit's `TimeoutStartSec`, if the last start exceeded it. That start may still have succeeded, because
     /// etcdplan lifts the limit.
     pub exceeded_timeout: Option<String>,
+}
+
+/// The signs that a host without writes once belonged to a cluster. An etcd with the default ids does not count: Debian's
+/// package starts one.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub(crate) struct EarlierCluster {
+    /// Whether the log of an earlier start names a leader.
+    pub had_leader: bool,
+    /// The `member` directories nearby and in the usual places.
+    pub data: Vec<String>,
 }
 
 /// An unused copy of a serving member's data that may hold lost writes: its last write was not found in the database in

@@ -72,6 +72,11 @@ start_timeout() (
   echo "took $(($(property ActiveEnterTimestampMonotonic) - $(property ExecMainStartTimestampMonotonic)))"
 )
 
+# elections UNIT: the last leaders that etcd has logged, in any start. A long journal is read for 2 s, from its end.
+elections() {
+  timeout 2 journalctl -q -r -o cat --unit "$1" | grep -a -m 20 'elected leader' | messages
+}
+
 # start_of_container ENGINE CONTAINER
 start_of_container() {
   ENGINE=$1

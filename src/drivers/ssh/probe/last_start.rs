@@ -11,9 +11,10 @@ use crate::drivers::ssh::probe::installation::Installation;
 use crate::drivers::ssh::probe::parse;
 use crate::drivers::ssh::probe::session::{ProbeAnswer, ProbeSession, question};
 use crate::etcd_config::{SettingName, StoredSettings};
+use crate::evidence::default_ids::DEFAULT_IDS;
 use crate::evidence::etcd_log::{EtcdLog, FailedHandshakes, RejectedCallers};
 use crate::evidence::hosts::{
-    DataState, EtcdProcessState, HostFacts, LastStart, OpenFiles, Supervisor,
+    DataState, EarlierCluster, EtcdProcessState, HostFacts, LastStart, OpenFiles, Supervisor,
 };
 use crate::evidence::secret_values::is_secret;
 use crate::plan::start_settings::urls;
@@ -90,6 +91,31 @@ impl ProbeSession<'_> {
         }
 
         Ok(last)
+    }
+
+    /// Looks for signs that the host has served in a cluster.
+    pub(super) async fn earlier_cluster(
+        &self,
+        facts: &HostFacts,
+    ) -> Result<EarlierCluster, Finding> {
+        let log = match &facts.supervisor {
+            Supervisor::Unit(unit) => Some(question("elections", [&unit.name])),
+            other => log_of_recent_starts(other),
+        };
+        let log = match log {
+            Some(question) => self.ask_one(question).await?,
+            None => ProbeAnswer::default(),
+        };
+        let unconfigured = DEFAULT_IDS.member.to_string();
+        let had_leader =
+            log.all("log").any(|it| it.contains("elected leader") && !it.contains(&unconfigured));
+
+        let nearby = self.ask_one(question("unused_data", [&facts.data.path])).await?;
+        let data = nearby.records("path").into_iter().filter_map(|record| {
+            let found = parse::directory(&record, record.get("path")?, None).data;
+            (found.owner? != DEFAULT_IDS).then_some(found.path)
+        });
+        Ok(EarlierCluster { had_leader, data: data.collect() })
     }
 
     async fn read_last_start(
@@ -196,6 +222,7 @@ impl ProbeSession<'_> {
                 .map(|(open, limit)| OpenFiles { open, limit }),
             other_data: other_data.collect(),
             unused_data: Vec::new(),
+            earlier_cluster: EarlierCluster::default(),
             exceeded_timeout: exceeded_timeout(unit),
         })
     }
