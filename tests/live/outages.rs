@@ -254,11 +254,12 @@ fn a_running_member_that_the_file_lacks_is_not_called_lost() {
 fn a_restore_points_to_a_disk_only_if_that_is_newer() {
     for program in Program::all() {
         let sandbox = Sandbox::up(&program);
-        let backup = |name: &str| {
+        let backup = |folder: &str| {
             sandbox.etcdctl("put key value");
-            sandbox.desk.run(&format!("backup {FILE} {name}"), 0);
+            let told = sandbox.desk.run(&format!("backup {FILE} {folder}"), 0);
+            told.lines().next().unwrap().to_owned()
         };
-        backup("old.db");
+        let old = backup("old");
         // The read makes infra2 apply this write, which the first backup lacks.
         sandbox.etcdctl("put key later");
         let mut read = Command::new(sandbox.desk.etcd.with_file_name("etcdctl"));
@@ -269,13 +270,13 @@ fn a_restore_points_to_a_disk_only_if_that_is_newer() {
             "key",
         ]));
         sandbox.signal(2, "-TERM");
-        backup("new.db");
+        let new = backup("new");
         for member in [0, 1] {
             sandbox.signal(member, "-KILL");
             fs::remove_dir_all(sandbox.path(member, "data")).unwrap();
         }
 
-        for (file, is_advised) in [("old.db", true), ("new.db", false)] {
+        for (file, is_advised) in [(old, true), (new, false)] {
             let recover = format!("recover {FILE} --lost infra0 --lost infra1 --backup {file}");
             let told = sandbox.desk.run(&recover, 0);
             assert_eq!(told.contains("omit `--backup`"), is_advised, "{told}");
