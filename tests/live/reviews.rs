@@ -189,14 +189,14 @@ fn the_recorded_name_keeps_a_copied_file_out() {
     assert!(!desk.run("plan -f sandbox/copy.yaml", 0).contains("[W0545]"));
 
     // Of two renames at once, each either says that it has recorded its name, or fails.
-    let renames = ["one", "two"].map(|name| {
+    let racing = ["one", "two"].map(|name| {
         desk.edit("topology.yaml", &format!("{name}.yaml"), |it| {
-            it["cluster"]["name"] = name.into()
+            it["cluster"]["name"] = name.into();
         });
         let mut apply = desk.command(&format!("apply -f sandbox/{name}.yaml --yes"));
         apply.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap()
     });
-    for rename in renames {
+    for rename in racing {
         let output = rename.wait_with_output().unwrap();
         let told = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
         assert_eq!(output.status.success(), told.contains("Recorded the cluster's name"), "{told}");
