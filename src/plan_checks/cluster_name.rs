@@ -127,11 +127,9 @@ impl Plan {
     /// Puts the file's name into a record. A plan that does not set the name only adds a first one, from a file that
     /// has a member of the cluster.
     pub(crate) fn record_name(&self, record: &mut SettingsRecord) {
-        // `doctor` advises such a file for one repair. Its name would lock the operator's real file out.
-        let is_repair = self.purpose() != PlanPurpose::Bootstrap
-            && (self.is_recovery()
-                || self.base.members.iter().any(|it| it.health != Health::Healthy));
-        if is_repair && self.topology.cluster.name == PLACEHOLDER_NAME {
+        // `doctor` advises a file from `adopt` for one repair. Its name would lock the operator's real file out.
+        let may_be_repair = !self.steps.is_empty() && self.purpose() != PlanPurpose::Bootstrap;
+        if may_be_repair && self.topology.cluster.name == PLACEHOLDER_NAME {
             return;
         }
 

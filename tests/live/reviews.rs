@@ -149,6 +149,24 @@ fn a_new_users_edit_of_a_setting_is_a_change() {
 }
 
 #[test]
+fn a_repair_with_an_adopted_file_records_no_name() {
+    let desk = Desk::new(&Program::all().pop().unwrap());
+    desk.start_sandbox(1);
+    desk.edit("topology.yaml", "adopted.yaml", |it| it["cluster"]["name"] = "my-cluster".into());
+    let recorded_name = || {
+        let observed = desk.run("observe -f sandbox/topology.yaml", 0);
+        serde_json::from_str::<Value>(&observed).unwrap()["clusterName"].take()
+    };
+
+    for repair in ["--restart all", "--defragment all"] {
+        desk.run(&format!("apply -f sandbox/adopted.yaml {repair} --allow-outage --yes"), 0);
+        assert_eq!(recorded_name(), Value::Null, "{repair}");
+    }
+    desk.run("apply -f sandbox/adopted.yaml --yes", 0);
+    assert_eq!(recorded_name(), "my-cluster");
+}
+
+#[test]
 fn the_recorded_name_keeps_a_copied_file_out() {
     let desk = Desk::new(&Program::all().pop().unwrap());
     desk.start_sandbox(1);
