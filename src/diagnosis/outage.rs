@@ -467,6 +467,8 @@ impl<'a> OutageContext<'a> {
         };
         let peers = self.places.iter().filter(is_witness);
         let peers = peers.filter_map(|other| Some((other.name.clone(), other.probed?.0))).collect();
-        Some(MemberOnHost { topology, members: &self.members, job, facts, last_start, peers })
+        let (members, has_member_list) =
+            (&self.members, self.live.is_some() || self.anchor.is_some());
+        Some(MemberOnHost { topology, members, has_member_list, job, facts, last_start, peers })
     }
 }

@@ -97,7 +97,7 @@ impl InitialCluster {
             let setting = SettingName::PEER_URLS;
             (
                 format!("`{setting}` is `{own}`, but `{LIST}` has `{listed}` for `{name}`"),
-                format!("write the same URL into `{setting}` and `{LIST}`"),
+                format!("set `{setting}={listed}`, or correct `{name}` in every host's `{LIST}`"),
             )
         };
         Some(SettingMistake { problem, remedy })

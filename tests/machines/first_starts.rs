@@ -106,6 +106,24 @@ fn hosts_that_have_served(members: &str) {
         assert!(!report.contains("for the first time"), "{report}");
     };
 
+    println!("== all hosts get another data directory, and cannot join");
+    for host in HOSTS {
+        let changes = "ETCD_DATA_DIR=/var/lib/etcd/new\nETCD_INITIAL_CLUSTER_STATE=existing";
+        run(host, KILL);
+        configure(host, &format!("h{host}"), members, changes);
+    }
+    for host in HOSTS {
+        run(host, "systemctl start --no-block etcd");
+    }
+    await_failures(&HOSTS);
+    let report = doctor().all.replace("\n  ", " ");
+    let first_hint = report.split("help: ").nth(1).unwrap_or_default();
+    assert!(first_hint.contains("`/var/lib/etcd/default`"), "{report}");
+    for host in HOSTS {
+        run(host, "rm -rf /var/lib/etcd/new; systemctl reset-failed");
+        configure(host, &format!("h{host}"), members, "");
+    }
+
     println!("== the data is moved away, and the settings are not changed");
     for host in HOSTS {
         run(host, &format!("{KILL}; mkdir -p /srv; mv /var/lib/etcd /srv/etcd-data"));
@@ -120,6 +138,16 @@ fn hosts_that_have_served(members: &str) {
         start(host, "localhost", members, "");
     }
     warns_first("has served in a cluster");
+
+    println!("== the logs are gone too, but one host cannot be read");
+    for host in HOSTS {
+        run(host, "journalctl --rotate --vacuum-time 1us");
+        start(host, "localhost", members, "");
+    }
+    await_failures(&HOSTS);
+    run(3, "systemctl stop ssh");
+    warns_first("the host was not read");
+    run(3, "systemctl start ssh");
 }
 
 /// That version logs to the journal with neither a time nor a level in its messages.

@@ -194,6 +194,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
 
     pub(super) fn fault_in(&self, start: &Job, report: &HostReport) -> Option<MemberFault> {
         let member = MemberOnHost {
+            has_member_list: true,
             topology: &self.plan.topology,
             members: &self.progress.last_observation.members,
             job: start.clone(),

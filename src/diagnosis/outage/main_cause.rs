@@ -13,9 +13,10 @@ use crate::cluster::observation::LiveMember;
 use crate::diagnosis::process::{FILES_HELP, clients_hint, lacks_files};
 use crate::etcd_config::{SettingMistake, SettingName};
 use crate::evidence::certificates::AFTER_THE_CA;
+use crate::evidence::default_ids::DEFAULT_IDS;
 use crate::evidence::hosts::{
     DataState, EtcdProcessState, HostFacts, Kubelet, LastStart, ManifestState, OpenFiles,
-    PeerReachability, Supervisor, advertised_client_urls,
+    PeerReachability, Supervisor, WalOwner, advertised_client_urls,
 };
 use crate::host_checks::start_obstacles::{
     FIT_THE_PEERS, FailureCause, PUT_MANIFEST_BACK, PeerWithSettings, StartContext, StartObstacle,
@@ -29,6 +30,8 @@ use crate::topology::Topology;
 pub(crate) struct MemberOnHost<'a> {
     pub topology: &'a Topology,
     pub members: &'a [LiveMember],
+    /// Whether the cluster or a database has listed `members`. If not, they come from the file, and their ids are guesses.
+    pub has_member_list: bool,
     /// The job that would start the member.
     pub job: Job,
     pub facts: &'a HostFacts,
@@ -256,12 +259,15 @@ impl MemberOnHost<'_> {
         }
 
         let own = self.job.live.as_ref().map(|live| live.id);
+        let is_own = |owner: &WalOwner| {
+            if self.has_member_list {
+                Some(owner.member) == own && Some(owner.cluster) == self.job.cluster
+            } else {
+                self.job.cluster.map_or(*owner != DEFAULT_IDS, |id| id == owner.cluster)
+            }
+        };
         let mut others = self.last_start.other_data.iter();
-        let found = others.find(|(path, owner)| {
-            Some(owner.member) == own
-                && Some(owner.cluster) == self.job.cluster
-                && *path != self.facts.data.path
-        });
+        let found = others.find(|(path, owner)| is_own(owner) && *path != self.facts.data.path);
         fault.repairs.extend(found.map(|(path, _)| {
             Hint::from(format!(
                 "unless `{path}` is an old copy of its data, set `ETCD_DATA_DIR` back to that path"
