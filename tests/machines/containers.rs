@@ -226,8 +226,12 @@ pub(crate) fn surroundings(layout: &Layout) {
     let pid = process(2);
     apply("--restart h2", 0);
     assert_ne!(process(2), pid);
-    run(2, "cd /opt/etcd && docker compose stop");
+    // Without a restart policy, only its label tells this container from the service's.
+    run(2, &format!("cd /opt/etcd && docker update --restart no $({id}) && docker compose stop"));
+    run(2, "cd /opt/etcd && docker compose run --detach --name e etcd && docker stop e");
     apply("--restart h2", 0);
+    assert_eq!(run(2, id), run(2, &format!("{id} -f label=com.docker.compose.oneoff=False")));
+    run(2, &format!("docker update --restart always $({id})"));
     run(2, "docker rm $(docker ps -aqf label=com.docker.compose.oneoff=True)");
 
     println!("== a user who cannot read the key");

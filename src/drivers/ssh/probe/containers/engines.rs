@@ -58,7 +58,8 @@ impl ContainerEngines {
             let is_member = |container: &RawContainer| {
                 let holds_database = processes.iter().any(|process| container.has(process));
                 container.label("io.kubernetes.pod.name").is_none()
-                    && (holds_database || container.command.may_run_etcd())
+                    && (holds_database
+                        || (container.command.may_run_etcd() && !container.is_one_off()))
             };
             engines.containers.extend(
                 all.filter_map(|json| RawContainer::parse(engine, &json)).filter(is_member),
@@ -177,11 +178,16 @@ impl RawContainer {
         self.labels.get(name)?.as_str()
     }
 
+    /// Whether `compose run` created the container. It lacks the service's ports, and keeps its old arguments.
+    fn is_one_off(&self) -> bool {
+        self.label("com.docker.compose.oneoff") == Some("True")
+    }
+
     /// Returns the Docker Compose service that created the container. podman-compose sets the same labels, but is a
     /// different program and does not count.
     pub(super) fn compose(&self) -> Option<ComposeServiceRef> {
         let label = |name: &str| self.label(&format!("com.docker.compose.{name}"));
-        if self.spec.engine != ContainerEngine::Docker || label("oneoff") == Some("True") {
+        if self.spec.engine != ContainerEngine::Docker || self.is_one_off() {
             return None;
         }
 
