@@ -7,6 +7,7 @@
 //! |---|---|---|
 //! | the file's | runs | runs |
 //! | a different one | is refused if it has steps | is refused |
+//! | `adopt`'s placeholder | runs if it keeps most members | is refused |
 //! | none | runs, and records the name | is refused, or needs a person if the name cannot be recorded now |
 
 use std::collections::BTreeSet;
@@ -48,6 +49,7 @@ impl Plan {
         }
         if let Ok(Some(name)) = recorded {
             return match self.other_name(Some(name)) {
+                Some(PLACEHOLDER_NAME) if self.has_most_members_of(now) => Ok(None),
                 Some(other) => Err(self.steps_under_other_name(other)),
                 None => Ok(None),
             };
@@ -83,6 +85,12 @@ impl Plan {
             .iter()
             .filter(|member| !is_removed(member))
             .any(|member| self.topology.members.iter().any(|entry| stays(member, entry)))
+    }
+
+    /// Whether the file has more than half of the members of `live`, which no copy for another cluster has.
+    fn has_most_members_of(&self, live: &Observation) -> bool {
+        let has_entry = |it: &&LiveMember| self.topology.members.iter().any(|own| stays(it, own));
+        2 * live.members.iter().filter(has_entry).count() > live.members.len()
     }
 
     /// Whether a member stays at one of its peer URLs, and is not among the `replaced`. A member with the same name at

@@ -66,6 +66,17 @@ fn a_different_name_allows_no_steps() {
 }
 
 #[test]
+fn the_placeholder_name_gives_way_to_a_file_with_most_members() {
+    for wanted in ["m1 m2 m3 --restart m2", "m1 m2 m4"] {
+        let accepted = plan(Some("my-cluster"), wanted);
+        assert!(accepted.applyable && finding(&accepted, "W0545").is_some(), "{wanted}");
+    }
+    for wanted in ["m1 m4 m5", "m4 m5 m6 --cluster-id 1d"] {
+        assert_refused(&plan(Some("my-cluster"), wanted), "E0549");
+    }
+}
+
+#[test]
 fn a_different_name_does_not_keep_the_quorum_down() {
     let restart = "m1 m2 m3 --restart m1 m2 m3 --allow-outage";
     let plan = plan_for("voters=(m1^ m2^ m3^)", Some("prod"), restart);
