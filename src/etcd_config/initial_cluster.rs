@@ -95,10 +95,14 @@ impl InitialCluster {
             return None;
         } else {
             let setting = SettingName::PEER_URLS;
-            (
-                format!("`{setting}` is `{own}`, but `{LIST}` has `{listed}` for `{name}`"),
-                format!("set `{setting}={listed}`, or correct `{name}` in every host's `{LIST}`"),
-            )
+            // At localhost, each host would start a cluster of its own.
+            let drops_tls = own.iter().any(Url::is_https) && !listed.iter().all(Url::is_https);
+            let remedy = if drops_tls || listed.iter().any(Url::is_localhost) {
+                format!("list all members in `{LIST}`, and this one as `{name}={own}`")
+            } else {
+                format!("set `{setting}={listed}`, or correct `{name}` in every host's `{LIST}`")
+            };
+            (format!("`{setting}` is `{own}`, but `{LIST}` has `{listed}` for `{name}`"), remedy)
         };
         Some(SettingMistake { problem, remedy })
     }
@@ -164,6 +168,18 @@ mod tests {
                 settings(name, own, list).mistake().map(|it| it.problem).unwrap_or_default();
             assert!(found.contains(expected) && found.is_empty() == expected.is_empty(), "{found}");
         }
+    }
+
+    #[test]
+    fn no_remedy_leads_to_localhost_or_away_from_tls() {
+        let remedy = |own, listed| {
+            let mut settings = settings("a", own, "a=1");
+            settings.entries = vec![("a".to_owned(), Url::parse(listed).unwrap())];
+            settings.mistake().unwrap().remedy
+        };
+        assert!(remedy("http://192.0.2.1:2379", FIRST).contains(FIRST));
+        assert!(!remedy(FIRST, "http://localhost:2380").contains("localhost"));
+        assert!(!remedy("https://192.0.2.1:2380", FIRST).contains(FIRST));
     }
 
     #[test]
