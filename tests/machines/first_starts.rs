@@ -100,10 +100,8 @@ fn moved_listeners() {
 fn hosts_that_have_served(members: &str) {
     let warns_first = |sign: &str| {
         await_failures(&HOSTS);
-        let report = doctor().all.replace("\n  ", " ");
-        let first_hint = report.split("help: ").nth(1).unwrap_or_default();
-        assert!(report.contains(sign) && first_hint.contains("start nothing"), "{report}");
-        assert!(!report.contains("for the first time"), "{report}");
+        let report = advises_first("start nothing");
+        assert!(report.contains(sign) && !report.contains("for the first time"), "{report}");
     };
 
     println!("== all hosts get another data directory, and cannot join");
@@ -116,11 +114,13 @@ fn hosts_that_have_served(members: &str) {
         run(host, "systemctl start --no-block etcd");
     }
     await_failures(&HOSTS);
-    let report = doctor().all.replace("\n  ", " ");
-    let first_hint = report.split("help: ").nth(1).unwrap_or_default();
-    assert!(first_hint.contains("`/var/lib/etcd/default`"), "{report}");
+    advises_first("unless `/var/lib/etcd/default` is an old copy");
     for host in HOSTS {
-        run(host, "rm -rf /var/lib/etcd/new; systemctl reset-failed");
+        run(host, "cp -a /var/lib/etcd/default /var/lib/etcd.bak");
+    }
+    advises_first("which of `/var/lib/etcd.bak` and `/var/lib/etcd/default` has");
+    for host in HOSTS {
+        run(host, "rm -rf /var/lib/etcd/new /var/lib/etcd.bak; systemctl reset-failed");
         configure(host, &format!("h{host}"), members, "");
     }
 
@@ -186,6 +186,12 @@ fn an_only_member_at_localhost() {
     });
     apply("--allow-outage", 0);
     assert!(!doctor().all.contains("W0738"));
+
+    println!("== that member, with the default ids, gets another data directory and a wrong name");
+    run(1, KILL);
+    start(1, "localhost", &format!("h1={url}"), "ETCD_DATA_DIR=/var/lib/etcd/new");
+    await_failures(&[1]);
+    assert!(advises_first("start nothing").contains("`/var/lib/etcd/default/member` has the data"));
 }
 
 const KILL: &str = "systemctl kill -s KILL etcd; systemctl stop etcd; systemctl reset-failed";
@@ -232,6 +238,13 @@ fn from_host() -> String {
 
 fn doctor() -> Output {
     Run::start(&format!("doctor {} --window 1s -v", from_host())).finish()
+}
+
+/// Asserts that the first hint of `doctor` has these words, and returns its report without line breaks.
+fn advises_first(words: &str) -> String {
+    let report = doctor().all.replace("\n  ", " ");
+    assert!(report.split("help: ").nth(1).is_some_and(|hint| hint.contains(words)), "{report}");
+    report
 }
 
 fn blames_the_first_start(doctor: &Output, cause: &str) {

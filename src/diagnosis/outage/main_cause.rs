@@ -1,12 +1,14 @@
 //! Finds the main reason why one member does not serve. The state of its host comes first. Its log confirms the cause,
 //! or is quoted.
 
+use std::collections::BTreeSet;
+
 use super::MemberFault;
 use super::last_words::describe_last_exit;
 use super::log_patterns::{cause_in, is_start_without_data};
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintTask, StockHint};
-use crate::base::text::Text;
+use crate::base::text::{Text, listed};
 use crate::base::url::{Scheme, Url};
 use crate::cluster::member::{Health, Name};
 use crate::cluster::observation::LiveMember;
@@ -266,14 +268,19 @@ impl MemberOnHost<'_> {
                 self.job.cluster.map_or(*owner != DEFAULT_IDS, |id| id == owner.cluster)
             }
         };
-        let mut others = self.last_start.other_data.iter();
-        let found = others.find(|(path, owner)| is_own(owner) && *path != self.facts.data.path);
-        fault.repairs.extend(found.map(|(path, _)| {
-            Hint::from(format!(
-                "unless `{path}` is an old copy of its data, set `ETCD_DATA_DIR` back to that path"
-            ))
-        }));
-        fault
+        let others = self.last_start.other_data.iter();
+        let found = others.filter(|(path, owner)| is_own(owner) && *path != data.path);
+        let paths: BTreeSet<_> = found.map(|(path, _)| format!("`{path}`")).collect();
+
+        let check = match (paths.first(), paths.len()) {
+            (None, _) => return fault,
+            (Some(path), 1) if self.has_member_list => {
+                format!("unless {path} is an old copy of its data,")
+            }
+            (Some(path), 1) => format!("unless {path} is an old copy, or belongs to another etcd,"),
+            (Some(_), _) => format!("find which of {} has its newest data, and", listed(&paths)),
+        };
+        fault.repaired_by(format!("{check} set `ETCD_DATA_DIR` back to that path"))
     }
 
     /// Quotes a peer's value for the first setting that is invalid on this member.

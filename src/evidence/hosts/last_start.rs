@@ -55,8 +55,8 @@ pub(crate) struct LastStart {
     pub exceeded_timeout: Option<String>,
 }
 
-/// The signs that a host without writes once belonged to a cluster. An etcd with the default ids does not count: Debian's
-/// package starts one.
+/// The signs that a host without writes once belonged to a cluster. An etcd with the default ids counts only if it has
+/// a write, because Debian's package starts one.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct EarlierCluster {

@@ -18,6 +18,7 @@ use crate::evidence::hosts::{
 };
 use crate::evidence::secret_values::is_secret;
 use crate::plan::start_settings::urls;
+use crate::storage::ExcerptQuery;
 
 /// The age in seconds below which a running process may be in a crash loop, and just not have logged its error yet.
 const YOUNG: u64 = 3;
@@ -111,11 +112,20 @@ impl ProbeSession<'_> {
             log.all("log").any(|it| it.contains("elected leader") && !it.contains(&unconfigured));
 
         let nearby = self.ask_one(question("unused_data", [&facts.data.path])).await?;
-        let data = nearby.records("path").into_iter().filter_map(|record| {
-            let found = parse::directory(&record, record.get("path")?, None).data;
-            (found.owner? != DEFAULT_IDS).then_some(found.path)
-        });
-        Ok(EarlierCluster { had_leader, data: data.collect() })
+        let mut data = Vec::new();
+        for record in nearby.records("path") {
+            let found =
+                parse::directory(&record, record.get("path").unwrap_or_default(), None).data;
+            let has_served = match found.owner {
+                Some(DEFAULT_IDS) => {
+                    let database = self.database(&found.path, ExcerptQuery::History).await?;
+                    database.is_some_and(|it| it.last_write().is_some())
+                }
+                owner => owner.is_some(),
+            };
+            data.extend(has_served.then_some(found.path));
+        }
+        Ok(EarlierCluster { had_leader, data })
     }
 
     async fn read_last_start(
