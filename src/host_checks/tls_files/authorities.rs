@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::finding::{Code, Finding};
+use crate::base::input::Input;
 use crate::evidence::hosts::{Certificate, NewAuthorities, TlsContent, TlsWrite};
 use crate::host_checks::tls_files::{ClusterTls, MemberTls};
 use crate::topology::{Authority, Tls, TlsSide};
@@ -28,7 +29,11 @@ impl FileAuthorities {
             certificate.ok_or_else(|| {
                 Code::CannotIssue
                     .refusal(format!("cannot read a CA certificate from `{path}`"))
-                    .help("name a PEM file in `tls`; a relative path starts at the topology file")
+                    .help(format!(
+                        "name a PEM file of at most {} MiB in `tls`; a relative path starts at the \
+                         topology file",
+                        Input::Credentials.limit() >> 20
+                    ))
             })
         };
         let side = |side| {
