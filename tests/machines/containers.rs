@@ -228,7 +228,7 @@ pub(crate) fn surroundings(layout: &Layout) {
     assert_ne!(process(2), pid);
     // Without a restart policy, only its label tells this container from the service's.
     run(2, &format!("cd /opt/etcd && docker update --restart no $({id}) && docker compose stop"));
-    run(2, "cd /opt/etcd && docker compose run --detach --name e etcd && docker stop e");
+    run(2, "cd /opt/etcd && docker stop $(docker compose run --detach etcd)");
     apply("--restart h2", 0);
     assert_eq!(run(2, id), run(2, &format!("{id} -f label=com.docker.compose.oneoff=False")));
     run(2, &format!("docker update --restart always $({id})"));
