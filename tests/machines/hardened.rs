@@ -64,7 +64,14 @@ fn a_member_moves(layout: &Layout) {
     operator::edit_member(2, |member| member["host"]["dataDir"] = "/data/etcd".into());
     plan("--refresh", 3).mentions(&["may not write to /data/etcd", "StateDirectory"]);
     moves::send(2, 5);
-    apply("", 0).mentions(&["the data of h2 may end up in the I/O log of sudo"]);
+    apply("", 3).mentions(&["sudo would write the data of h2 to its I/O log"]);
+    for host in [2, 5] {
+        bed::run(host, "echo 'Defaults:ops !log_input, !log_output' >/etc/sudoers.d/quiet");
+    }
+    apply("--refresh", 0);
+    for host in [2, 5] {
+        bed::run(host, "rm /etc/sudoers.d/quiet");
+    }
     assert_eq!(status(5).id, id);
     bed::run(2, &format!("test -s {}/member.moved-away/snap/db", layout.data_dir));
 }
