@@ -120,8 +120,9 @@ fn two_of_three_are_lost() {
     cut(5);
     bed::run(1, "systemctl stop etcd");
     etcdplan(&format!("status -f {TOPOLOGY} --hosts"), 1).mentions(&[
-        "h1 10.77.0.11 etcd.service, etcd is down",
-        "h3 h3 not seen",
+        // The cell is wrapped.
+        "h1 10.77.0.11 etcd.service, etcd",
+        "is down h3 h3 not seen",
         "seen: 1, with a running etcd: 0",
     ]);
     operator::edit(|topology| {
