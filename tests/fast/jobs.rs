@@ -32,8 +32,8 @@ fn the_seeds_reach_every_slice_and_both_versions() {
     let jobs: BTreeSet<_> =
         (0..2 * slices).flat_map(|seed| chosen(&format!("--all {seed}"))).collect();
     let count = |words: &str| jobs.iter().filter(|job| job.contains(words)).count();
-    // The slice of long tests comes with both versions.
-    assert_eq!((count("slice "), count("tier live quick")), (slices + 1, 2));
+    // The two slices of long tests come with both versions.
+    assert_eq!((count("slice "), count("tier live quick")), (slices + 2, 2));
     assert_eq!((count("sweep "), count("$")), (0, 0));
 }
 
