@@ -76,10 +76,7 @@ fn trial(kind: Kind, mishap: Mishap) -> Result<fn(&Scene), &'static str> {
         Mishap::BackupOverwritten => {
             only_if(backup, "it has no backup", another_backup_stops_nobody)
         }
-        Mishap::QuotaTooSmall if kind == Kind::Reboot => Ok(|scene| {
-            a_small_quota_is_refused(scene);
-            a_reboot_does_not_promise_a_larger_quota(scene);
-        }),
+        Mishap::QuotaTooSmall if kind == Kind::Reboot => Ok(a_reboot_does_not_promise_a_new_quota),
         Mishap::QuotaTooSmall => only_if(
             serves && starts,
             "it starts nothing beside a serving member",
@@ -251,10 +248,13 @@ fn a_small_quota_is_refused(scene: &Scene) {
     assert!(scene.plan(3).contains("E0343"));
 }
 
-fn a_reboot_does_not_promise_a_larger_quota(scene: &Scene) {
-    scene.stage.edit(|file| file["host"]["env"]["ETCD_QUOTA_BACKEND_BYTES"] = "4294967296".into());
-    let told = scene.plan(0);
-    assert!(told.contains("W0344") && told.contains("m4 has 2.0 GiB"), "{told}");
+/// A host boots with the settings on its disk, so a reboot can neither lower the quota nor raise it.
+fn a_reboot_does_not_promise_a_new_quota(scene: &Scene) {
+    for quota in ["4096", "4294967296"] {
+        scene.stage.edit(|file| file["host"]["env"]["ETCD_QUOTA_BACKEND_BYTES"] = quota.into());
+        let told = scene.plan(3);
+        assert!(told.contains("E0560") && told.contains("m4: its settings differ"), "{told}");
+    }
 }
 
 /// The user may take the lock, and do nothing else. That is enough to stop a cluster, so there it may not even do that.

@@ -289,6 +289,7 @@ fn a_resumed_upgrade_repeats_its_raft_snapshots_only_if_the_v2_api_is_served() {
         sandbox.set("ETCD_ENABLE_V2", &serves_v2.to_string());
         sandbox.apply("--restart all", 0);
         sandbox.choose(&new);
+        sandbox.set("ETCD_ENABLE_V2", "");
         assert!(sandbox.apply("--until 1", 0).contains("appended "));
         assert_eq!(sandbox.finish(&new).contains("appended "), serves_v2);
     }

@@ -93,6 +93,10 @@ impl Scene {
         if self.kind.restores_a_backup() {
             self.etcdctl(2, &format!("snapshot save {}", self.path("backup.db").display()));
         }
+        // Record the settings, or a growth would first do that, and a reboot would be refused.
+        if matches!(self.kind, Kind::Growth | Kind::Reboot) {
+            assert!(self.stage.run("apply -f test.yaml --yes", 0).contains("Not restarted"));
+        }
         match self.kind {
             Kind::Growth => self.write("m2 m3 m4 m5"),
             Kind::Move => self.write("m2@5/copy m3 m4"),
