@@ -123,7 +123,7 @@ impl<'e> FlaggedMembers<'e> {
 fn figures(times: &Histogram) -> String {
     let shown = |time: Option<Duration>| latency(time.unwrap_or_default());
     let (median, mean) = (shown(times.median()), shown(times.mean()));
-    let p99 = times.p99().map(|p99| format!(" p99 {},", latency(p99))).unwrap_or_default();
+    let p99 = times.p99().map_or_default(|p99| format!(" p99 {},", latency(p99)));
     match times.count() {
         0 => "no sample".to_owned(),
         1 => format!("{mean}, in one sample"),

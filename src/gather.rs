@@ -102,7 +102,7 @@ pub(crate) async fn recording(
         is_managed_by_kubespray,
         lacks_listed_defaults,
         cluster_name,
-        local_settings: file.map(|file| local_settings(file, &live)).unwrap_or_default(),
+        local_settings: file.map_or_default(|file| local_settings(file, &live)),
         unfinished_starts: unfinished_starts(cluster, &live).await,
         suspects: suspects.into_keys().collect(),
         out_of_service: if has_hook(Hook::AfterStart) {

@@ -189,14 +189,14 @@ impl SnapAndWalDirs {
         let flaw = self.flaw(begin, &wal, whole).filter(is_seen);
 
         let revision = whole.map(backup_contents::revision);
-        let mut in_database = whole.map(backup_contents::state).unwrap_or_default();
+        let mut in_database = whole.map_or_default(backup_contents::state);
         in_database.keys = whole.and_then(keyspace::keys_if_unconfigured);
         let v2_keys = v2_keys(begin, v2_names, &wal, flaw);
 
         let (member, cluster) = wal.owner.unwrap_or_default();
         let disk = Disk { member, cluster, state, flaw, ..Disk::default() };
-        let index = database.as_ref().map(BoltDatabase::index).unwrap_or_default();
-        let members_in_database = whole.map(BoltDatabase::members).unwrap_or_default();
+        let index = database.as_ref().map_or_default(BoltDatabase::index);
+        let members_in_database = whole.map_or_default(BoltDatabase::members);
 
         if flaw == Some(Flaw::LostLog)
             && let Some(database) = database

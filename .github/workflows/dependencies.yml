@@ -21,5 +21,6 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
-      - run: cargo install --locked cargo-deny@0.19.0
+      - run: rustup default 1.100
+      - run: cargo install --locked cargo-deny@0.22.3
       - run: cargo deny --locked check

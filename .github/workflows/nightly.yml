@@ -19,7 +19,7 @@ jobs:
     timeout-minutes: 120
     # The tests fetch etcd from Debian's mirror, and boot machines in namespaces as root.
     container:
-      image: rust:1.95-bookworm # zizmor: ignore[unpinned-images] the tag follows Debian's security updates
+      image: rust:1.100-bookworm # zizmor: ignore[unpinned-images] the tag follows Debian's security updates
       options: --privileged --init
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
@@ -30,6 +30,9 @@ jobs:
         with:
           go-version-file: tests/servers/3.7/go.mod
           cache: false
+      - uses: actions/setup-python@a309ff8b426b58ec0e2a45f0f869d46889d02405 # v6.2.0
+        with:
+          python-version-file: .python-version
       - name: Prepare the container
         run: |
           git config --global --add safe.directory "$GITHUB_WORKSPACE"

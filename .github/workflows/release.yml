@@ -23,6 +23,7 @@ jobs:
           persist-credentials: false
       - name: Check that the tag names the version in Cargo.toml
         run: grep -Fx "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
+      - run: rustup default 1.100
       - run: pkg/build
       - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         with:

@@ -17,7 +17,7 @@ jobs:
     timeout-minutes: 120
     # The tests fetch etcd from Debian's mirror, and boot machines in namespaces as root.
     container:
-      image: rust:1.95-bookworm # zizmor: ignore[unpinned-images] the tag follows Debian's security updates
+      image: rust:1.100-bookworm # zizmor: ignore[unpinned-images] the tag follows Debian's security updates
       options: --privileged --init
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
@@ -28,6 +28,9 @@ jobs:
         with:
           go-version-file: tests/servers/3.7/go.mod
           cache: false
+      - uses: actions/setup-python@a309ff8b426b58ec0e2a45f0f869d46889d02405 # v6.2.0
+        with:
+          python-version-file: .python-version
       - name: Prepare the container
         run: |
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
@@ -41,18 +44,6 @@ jobs:
       - run: .ci/run
       - run: tests/archive
 
-  oldest-rust:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 30
-    steps:
-      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
-        with:
-          persist-credentials: false
-      - name: Build with the `rust-version` of Cargo.toml
-        run: |
-          rustup toolchain install 1.88 --profile minimal
-          cargo +1.88 build --locked
-
   macos:
     runs-on: macos-15
     timeout-minutes: 30
@@ -60,5 +51,6 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
+      - run: rustup default 1.100
       - name: Check that etcdplan compiles
         run: cargo check --locked --target aarch64-apple-darwin

@@ -136,7 +136,7 @@ impl ServingProcess {
         };
 
         let report = backend.hosts().report(&self.job, live).await;
-        let mut cause: Vec<Text> = report.as_ref().map(describe_crash).unwrap_or_default();
+        let mut cause: Vec<Text> = report.as_ref().map_or_default(describe_crash);
         if cause.is_empty() {
             cause.push(format!("etcd's log on `{}` shows the cause", self.job.place().host).into());
         }

@@ -69,7 +69,7 @@ impl Url {
         if host.is_empty() || host == "[]" {
             return Err("missing host");
         }
-        if let Some(address) = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')) {
+        if let Some(address) = host.strip_circumfix('[', ']') {
             let (address, zone) = address.split_at(address.find('%').unwrap_or(address.len()));
             if !zone.is_empty() && !zone.strip_prefix("%25").is_some_and(is_name) {
                 return Err("write a zone after %25: [fe80::1%25eth0]");

@@ -99,7 +99,7 @@ impl ActivityLineState {
         let awaited = Some(Vec::from_iter(AwaitedGuard::names())).filter(|names| !names.is_empty());
         let reason =
             reason.clone().or_else(|| Some(format!("waiting for {}", awaited?.join(", "))));
-        let reason = reason.map(|reason| format!(": {reason}")).unwrap_or_default();
+        let reason = reason.map_or_default(|reason| format!(": {reason}"));
 
         let seconds = since.elapsed().as_secs();
         let minutes = if seconds < 60 { String::new() } else { format!("{}m", seconds / 60) };

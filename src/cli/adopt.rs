@@ -82,8 +82,7 @@ pub(crate) fn adopt(args: &args::AdoptArgs, console: Console) -> Result<Exit, Ve
 
     console.report(&warnings);
     for (host, server) in sites.iter().flat_map(MemberSites::api_servers) {
-        let with =
-            server.client_certificate.map(|file| format!(" with `{file}`")).unwrap_or_default();
+        let with = server.client_certificate.map_or_default(|file| format!(" with `{file}`"));
         let urls = server.etcd_servers;
         console.note(format!("The Kubernetes API server on `{host}` uses `{urls}`{with}."));
     }

@@ -137,7 +137,7 @@ impl ConnectionFlags {
     /// Merges the flags, the topology file and etcdctl's variables, in that order of precedence, and finds the
     /// password.
     fn merged(&self, wanted: Option<&LoadedTopology>, etcdctl: Self) -> Result<Settings, Finding> {
-        let file = wanted.map(Self::from_file).unwrap_or_default();
+        let file = wanted.map_or_default(Self::from_file);
         let sources = [self.clone(), file, etcdctl];
         let mut endpoints = sources.iter().flat_map(|source| &source.endpoints);
         let gave_https = endpoints.any(|url| url.trim().starts_with("https:"));

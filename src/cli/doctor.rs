@@ -127,7 +127,7 @@ async fn of_cluster(
         || login.ssh.host().is_some()
         || wanted.is_some_and(|it| connection.reads_key(it));
     let (cluster, route) = &connection.reach(wanted, &login.ssh, reads_hosts, console).await?;
-    let endpoints = &cluster.as_ref().map(|it| it.settings().endpoints.clone()).unwrap_or_default();
+    let endpoints = &cluster.as_ref().map_or_default(|it| it.settings().endpoints.clone());
     let dialer = &Arc::default();
     let source =
         HostSource { login, wanted, route, endpoints, skips_unlisted: false, dialer, console };
@@ -211,7 +211,7 @@ async fn measure(
     if let Some(Err(other)) = named.map(|named| named.check_id(&before)) {
         let hosts =
             OptionFuture::from(source.map(|it| Box::pin(it.examine(None)))).await.transpose()?;
-        let sites = hosts.map(|it| it.evidence.sites()).unwrap_or_default();
+        let sites = hosts.map_or_default(|it| it.evidence.sites());
         let work =
             Box::pin(unfinished::work(wanted, Some(&before), sites).with_keys(cluster)).await;
         if work.restore_stage().is_none() {
@@ -266,7 +266,7 @@ async fn measure(
     add_keys(&mut examination, keys, cluster).await;
     name_unchecked(&status, &mut examination);
 
-    let sites = on_hosts.as_ref().map(|(_, it)| it.evidence.sites()).unwrap_or_default();
+    let sites = on_hosts.as_ref().map_or_default(|(_, it)| it.evidence.sites());
     let apply = unfinished::in_cluster(wanted, &status, sites, cluster).await;
     let Some((mut verdict, examined)) = on_hosts else {
         status.defer_to(&apply);

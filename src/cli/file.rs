@@ -60,7 +60,7 @@ impl LoadedTopology {
     /// different directory.
     pub(super) fn folder(&self) -> PathBuf {
         let file = absolute(&self.source.file).unwrap_or_default();
-        file.parent().map(Path::to_owned).unwrap_or_default()
+        file.parent().map_or_default(Path::to_owned)
     }
 
     /// Creates the driver for this file's hosts. A command should reuse the result, because it keeps the ssh logins.
@@ -107,7 +107,7 @@ impl LoadedTopology {
             warning.help(format!("only if this recovery has not begun: {again}"))
         });
 
-        let secrets = now.and_then(Result::ok).map(|now| now.secrets).unwrap_or_default();
+        let secrets = now.and_then(Result::ok).map_or_default(|now| now.secrets);
         if let Some(name) = secret_values::first_withheld(&secrets.reveal_all(&topology)) {
             let message =
                 format!("this plan withholds `{name}`, and `{}` does not have it", source.file);

@@ -136,7 +136,7 @@ fn answer((guess, hints): GuessEntry, words: &[&str]) -> Finding {
 /// password.
 fn pasteable(words: &[impl AsRef<str>]) -> String {
     let line = Some(shell_words::join(words)).filter(|line| !line.contains([':', '`']));
-    line.map(|line| format!(": `etcdplan {line}`")).unwrap_or_default()
+    line.map_or_default(|line| format!(": `etcdplan {line}`"))
 }
 
 fn lacks_file(words: &[String]) -> bool {

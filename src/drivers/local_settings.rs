@@ -32,7 +32,7 @@ impl LocalSettings {
 
     /// Returns the settings with secrets redacted. Each redacted value shows whether it equals the job's value.
     pub(super) fn without_secrets(&self, job: &Job) -> HostSettings {
-        self.redacted_against(&job.entry.as_ref().map(variables).unwrap_or_default())
+        self.redacted_against(&job.entry.as_ref().map_or_default(variables))
     }
 
     /// Returns the originals file to store before a start takes effect, and the one to store afterwards.

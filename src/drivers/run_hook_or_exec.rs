@@ -160,7 +160,7 @@ pub(super) fn environment(job: &Job) -> BTreeMap<String, String> {
 }
 
 fn text(value: Option<impl ToString>) -> String {
-    value.map(|value| value.to_string()).unwrap_or_default()
+    value.map_or_default(|value| value.to_string())
 }
 
 #[cfg(test)]

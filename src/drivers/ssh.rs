@@ -248,7 +248,7 @@ impl SshDriver {
         let mut probed = Box::pin(ProbedHost::find(&self.client, target, template)).await?;
 
         // The listeners were planned with these addresses.
-        probed.facts.resolved = found.map(|found| found.resolved.clone()).unwrap_or_default();
+        probed.facts.resolved = found.map_or_default(|found| found.resolved.clone());
         probed.facts.crash_history = found.and_then(|found| found.crash_history.clone());
         Ok(probed)
     }

@@ -242,5 +242,5 @@ fn add_next_start(found: &mut Certificates, entry: &MemberSpec) -> Option<()> {
 }
 
 fn path(file: Option<&PathBuf>) -> String {
-    file.map(|file| file.display().to_string()).unwrap_or_default()
+    file.map_or_default(|file| file.display().to_string())
 }

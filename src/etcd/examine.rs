@@ -182,7 +182,7 @@ impl Cluster {
         let entry = topology.and_then(|topology| topology.member(member.name.as_ref()?));
         let mut target = MemberToExamine {
             member,
-            variables: entry.map(variables).unwrap_or_default(),
+            variables: entry.map_or_default(variables),
             file_has_all_settings: topology
                 .is_some_and(|file| file.driver.kind == DriverKind::Process),
             http: None,

@@ -86,7 +86,7 @@ pub(super) fn silence(answers: &ClusterAnswers) -> Silence {
 
 /// The pairs of followers that cannot reach each other.
 pub(super) fn broken_links(answers: &ClusterAnswers) -> Vec<BrokenLink> {
-    target_view(answers).map(|view| view.broken_links()).unwrap_or_default()
+    target_view(answers).map_or_default(|view| view.broken_links())
 }
 
 /// Counts the members for which no member list has a name.

@@ -254,7 +254,7 @@ impl Metrics {
         };
 
         let bounds = self.0.keys().filter_map(|series| {
-            let bound = series.strip_prefix(&bucket)?.strip_suffix("\"}")?.parse().ok()?;
+            let bound = series.strip_circumfix(&bucket, "\"}")?.parse().ok()?;
             // The last bound is `+Inf`.
             Some((Duration::try_from_secs_f64(bound).ok(), self.number(series)?))
         });

@@ -70,7 +70,7 @@ impl Cluster {
         answers.traffic = self.state().traffic.clone();
         let mut observation = interpret::observation(&answers);
 
-        let mut hidden = observation.as_ref().map(urls_of_impersonated).unwrap_or_default();
+        let mut hidden = observation.as_ref().map_or_default(urls_of_impersonated);
         hidden.retain(|url| !answers.clients.contains_key(url));
         if !hidden.is_empty() {
             answers.clients.extend(self.ask_all(hidden).await);
@@ -213,7 +213,7 @@ impl Cluster {
         state.awaits_silence = interpret::awaits_silence(answers);
         state.silence = interpret::silence(answers);
         state.broken_links = interpret::broken_links(answers);
-        state.databases = observation.map(|it| databases(answers, it)).unwrap_or_default();
+        state.databases = observation.map_or_default(|it| databases(answers, it));
 
         if let Some(observation) = observation {
             state.process_counters = process_counters(answers, observation);

@@ -109,7 +109,7 @@ impl ComposeProject {
                 name: service.name.clone(),
                 container: service.container(&model, &mut Vec::new()),
                 surroundings: service.surroundings(&model),
-                faults: etcd.as_ref().map(|etcd| etcd.faults.clone()).unwrap_or_default(),
+                faults: etcd.as_ref().map_or_default(|etcd| etcd.faults.clone()),
                 stored: etcd.map(|etcd| etcd.stored),
             });
         }

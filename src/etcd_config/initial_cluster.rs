@@ -164,8 +164,7 @@ mod tests {
             ("a", "http://192.0.2.1:2379", "a=1,b=2", "but `ETCD_INITIAL_CLUSTER` has"),
             ("a", "", "a=1,b=2", "is `http://localhost:2380`"),
         ] {
-            let found =
-                settings(name, own, list).mistake().map(|it| it.problem).unwrap_or_default();
+            let found = settings(name, own, list).mistake().map_or_default(|it| it.problem);
             assert!(found.contains(expected) && found.is_empty() == expected.is_empty(), "{found}");
         }
     }

@@ -101,7 +101,7 @@ impl MemberSettings {
     }
 
     fn list(&self, name: &str) -> Vec<&str> {
-        self.get(name).map(|value| value.split(',').collect()).unwrap_or_default()
+        self.get(name).map_or_default(|value| value.split(',').collect())
     }
 
     /// Whether etcd is known to be older than release 3.`minor`.`patch`.

@@ -108,7 +108,7 @@ pub(crate) fn password_in(key: &[u8]) -> Option<Range<usize>> {
     // Most keys are ruled out without a copy. `PASSWORD:`, `PASSWD:` and `PWD:` all end in `D:`.
     let has_mark =
         key.iter().any(|byte| matches!(byte, b'@' | b'%' | b'=' | b'"' | b'\'' | b' ' | b'+'));
-    if !has_mark && !key.windows(2).any(|pair| matches!(pair, [b'D' | b'd', b':'])) {
+    if !has_mark && !key.array_windows().any(|pair| matches!(pair, [b'D' | b'd', b':'])) {
         return None;
     }
 

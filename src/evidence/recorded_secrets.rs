@@ -56,7 +56,7 @@ pub(crate) fn compare(entry: &MemberSpec, key: &SettingName, recorded: &str) -> 
         return RecordedSecret::Same;
     };
 
-    let digest = recorded.strip_prefix(DIGEST_PREFIX).and_then(|rest| rest.strip_suffix(')'));
+    let digest = recorded.strip_circumfix(DIGEST_PREFIX, ')');
     match digest {
         Some(digest) if digest == wanted.to_string() => RecordedSecret::Same,
         Some(_) => RecordedSecret::Different,

@@ -145,7 +145,7 @@ impl Evidence {
 
     /// Returns the reboots of the unfinished apply, if there is one.
     pub(crate) fn reboots(&self) -> Reboots {
-        self.intent.as_ref().map(|intent| intent.reboots.clone()).unwrap_or_default()
+        self.intent.as_ref().map_or_default(|intent| intent.reboots.clone())
     }
 }
 

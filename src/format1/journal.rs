@@ -59,7 +59,7 @@ pub(crate) fn journal_line(line: &str) -> Option<ParsedJournalLine> {
         }
         Format1JournalEntry::Begun { by, plan: None } => format!("{by} continues"),
         Format1JournalEntry::Intent { step, act, member, via } => {
-            let via = via.map(|id| format!(", sent to member {id}")).unwrap_or_default();
+            let via = via.map_or_default(|id| format!(", sent to member {id}"));
             format!("step {}: {act} {member}{via}", step.0)
         }
         Format1JournalEntry::Outcome { step, outcome } => format!("step {}: {outcome}", step.0),

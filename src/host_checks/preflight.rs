@@ -419,7 +419,7 @@ impl PreflightChecker<'_> {
             && let Some(approved) = approved
         {
             let own = approved.iter().find(|settings| settings.member == job.member);
-            let own = own.map(|settings| settings.changes.as_slice()).unwrap_or_default();
+            let own = own.map_or_default(|settings| settings.changes.as_slice());
             match still_to_write(job, facts, own) {
                 Ok(left) => {
                     (values, changes) = (StartSettings::planned(own).effective(facts), left);

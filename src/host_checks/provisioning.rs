@@ -157,7 +157,7 @@ pub(crate) fn needs<'a>(plan: &'a Plan, hosts: &'a HostSection) -> Vec<Need<'a>>
             let model = model.and_then(|it| {
                 Some((InstallationQuery::of(it.host, it.facts), it.facts.supervisor.plain_unit()?))
             });
-            let like = model.as_ref().map(|(query, _)| query.clone()).unwrap_or_default();
+            let like = model.as_ref().map_or_default(|(query, _)| query.clone());
             let named = entry
                 .host
                 .unit

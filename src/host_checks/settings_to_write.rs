@@ -26,7 +26,7 @@ impl HostCheck {
     pub(super) fn with_settings(&self, job: Job) -> Job {
         let settings = self.hosts.as_ref().map(|hosts| {
             let own = hosts.settings.iter().find(|own| own.member == job.member);
-            own.map(|own| own.changes.clone()).unwrap_or_default()
+            own.map_or_default(|own| own.changes.clone())
         });
         let originals = self.originals.get(&job.member).cloned();
         Job { approval: Approval { settings, originals, ..Approval::default() }, ..job }

@@ -109,7 +109,7 @@ impl Plan {
             continued.map_or_else(|| self.base.down().collect(), |it| it.down_before.clone());
 
         let unfinished = earlier.filter(|last| !last.finished);
-        let mut started = unfinished.map(|last| last.started.clone()).unwrap_or_default();
+        let mut started = unfinished.map_or_default(|last| last.started.clone());
         for member in started_now {
             let planned = self.base.member(*member).and_then(|member| member.started_at);
             let old_process = started.get(member).map_or(planned, |earlier| earlier.old_process);

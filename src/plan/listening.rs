@@ -136,7 +136,7 @@ pub(crate) fn warnings(plan: &Plan) -> Vec<Finding> {
                 && changes.iter().all(|change| change.key != traffic.setting());
             let unchanged =
                 live.filter(|_| keeps_listeners).map(|live| traffic.advertised_by(live));
-            let unchanged = unchanged.map(Urls::to_set).unwrap_or_default();
+            let unchanged = unchanged.map_or_default(Urls::to_set);
             let open = UrlSet::new(listeners);
             let is_served = |url: &Url| {
                 open.covers(url)

@@ -259,14 +259,10 @@ impl Plan {
             hashed: BTreeSet::new(),
             snapshotted: BTreeMap::new(),
             converted: BTreeSet::new(),
-            settings: self
-                .settings_base()
-                .map(|base| base.given.clone().redacted())
-                .unwrap_or_default(),
+            settings: self.settings_base().map_or_default(|base| base.given.clone().redacted()),
             originals: self
                 .settings_base()
-                .map(|base| base.originals.clone().redacted())
-                .unwrap_or_default(),
+                .map_or_default(|base| base.originals.clone().redacted()),
             listeners: self.new_listeners(),
             with_new_settings: changing.filter_map(|step| step.member_id).collect(),
             scopes: Vec::new(),

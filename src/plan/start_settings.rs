@@ -158,7 +158,7 @@ impl StartSettings {
         let Some(mut host) = facts.host_settings() else { return StartOriginals::default() };
         let mut managed = job.managed.clone();
         if let Some(model) = model {
-            let recorded = base.map(|base| base.originals_of(model.member.id)).unwrap_or_default();
+            let recorded = base.map_or_default(|base| base.originals_of(model.member.id));
             host.current.extend(model.reverting(managed.named.keys(), &recorded).inherited(facts));
             // The record of a member that has moved is about its old host.
             if model.facts.machine != facts.machine && model.is_same_member() {

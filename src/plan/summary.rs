@@ -86,8 +86,7 @@ impl Plan {
 impl<'p> AffectedMembers<'p> {
     pub(crate) fn of(plan: &'p Plan, purpose: PlanPurpose) -> Self {
         let Self { mut joining, mut changing, mut leaving } = Self::default();
-        for (step, stages) in plan.steps.iter().zip(plan.stages.windows(2)) {
-            let [before, after] = stages else { continue };
+        for (step, [before, after]) in plan.steps.iter().zip(plan.stages.array_windows()) {
             joining.extend(after.members.keys().filter(|name| !before.members.contains_key(*name)));
             leaving.extend(before.members.keys().filter(|name| !after.members.contains_key(*name)));
             if !step.op().is_upkeep() || step.op().interrupts() {

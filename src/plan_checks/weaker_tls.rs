@@ -139,7 +139,7 @@ fn settings_of_stopped(facts: &HostFacts, member: &LiveMember) -> Option<Setting
 
 /// Removes the listeners without TLS that a stopped member's explicit lists leave out. Nothing shows that it had them.
 fn without_unlisted(mut stored: SettingValues, plan: &Plan, member: &LiveMember) -> SettingValues {
-    for (key, list) in plan.topology.member(&plan.name(member)).map(lists_of).unwrap_or_default() {
+    for (key, list) in plan.topology.member(&plan.name(member)).map_or_default(lists_of) {
         let all = urls(&stored, &key);
         let unlisted = whole_lists::unlisted(&list, &all);
         let kept = all.iter().filter(|url| url.is_https() || !unlisted.contains(url));

@@ -145,7 +145,7 @@ impl HintChecker<'_> {
     /// evidence.
     pub(crate) fn obstacles(self, command: &HintCommand) -> Vec<Finding> {
         let plan = HintRequest::new(command, self).and_then(|offer| self.plan(&offer));
-        plan.as_ref().map(|plan| self.refusals(plan)).unwrap_or_default()
+        plan.as_ref().map_or_default(|plan| self.refusals(plan))
     }
 
     /// The plan of a command. Returns `None` if it is refused, or cannot be planned from the evidence at hand.

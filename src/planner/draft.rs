@@ -162,8 +162,7 @@ impl PlanDraft {
                 .topology
                 .tls
                 .as_ref()
-                .map(|tls| tls.certificates.clone())
-                .unwrap_or_default(),
+                .map_or_default(|tls| tls.certificates.clone()),
             only_renews: self.purpose() == PlanPurpose::Renewal,
             destroy: self.purpose() == PlanPurpose::Destroy,
             force_new_cluster: self.survivor().is_some(),

@@ -219,7 +219,7 @@ impl UnfinishedWork {
     }
 
     fn member_list_change(&self) -> MemberListChange<'_> {
-        self.intent().map(Intent::member_list_change).unwrap_or_default()
+        self.intent().map_or_default(Intent::member_list_change)
     }
 
     /// Whether the host of a member that has run shows no data of it, although no step moves that data.

@@ -52,7 +52,7 @@ pub(crate) fn mermaid(files: &[PlanOrFailure]) -> String {
     for (number, file) in (1..).zip(files) {
         let (report, steps) = (
             of_file(file, ReportAudience::Operator, Depth::Normal),
-            file.as_ref().map(PlanView::steps).unwrap_or_default(),
+            file.as_ref().map_or_default(PlanView::steps),
         );
         let name = report.fact(CLUSTER).or(report.fact(FILE)).unwrap_or_default();
         lines.push(format!("  subgraph c{number} [{}]", quoted(name)));
@@ -138,7 +138,7 @@ pub fn github(report: &Report) -> String {
     let mut notes = Vec::new();
     for (section, remarks) in report.sections.iter().map(Section::split_remarks) {
         for (row, remarks) in section.rows.iter().zip(remarks) {
-            let step = row.cells.last().map(|cell| cell.text.as_str()).unwrap_or_default();
+            let step = row.cells.last().map_or_default(|cell| cell.text.as_str());
             notes.extend(remarks.iter().map(|remark| format!("{step}: {}", remark.as_str())));
         }
     }

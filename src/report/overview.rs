@@ -220,7 +220,7 @@ impl OverviewCluster {
             let worst = problems(&plan.base).into_iter().chain(unfinished_apply(&plan.base)).next();
             worst.map(|problem| problem.message)
         });
-        let summary = file.as_ref().map(PlanView::summary).unwrap_or_default();
+        let summary = file.as_ref().map_or_default(PlanView::summary);
 
         let outcome = match file {
             Err(_) if report.findings.iter().all(|found| found.severity < Severity::Error) => {
@@ -249,11 +249,11 @@ impl OverviewCluster {
             outcome,
             problem,
             summary,
-            purpose: plan.map(Plan::purpose).unwrap_or_default(),
+            purpose: plan.map_or_default(Plan::purpose),
             change: plan.map_or_else(|| counted(summary.steps, "step"), kind_of_change::describe),
             is_irreversible: plan.is_some_and(|plan| !undo::irreversible_effects(plan).is_empty()),
             is_routine: plan.is_some_and(Plan::only_borrows_spare_voter),
-            leaving: plan.map(undo::removed_members).unwrap_or_default(),
+            leaving: plan.map_or_default(undo::removed_members),
             label,
             names,
         }

@@ -73,7 +73,7 @@ impl PastRun {
     }
 
     fn row(&self) -> Row {
-        let code = self.code.as_ref().map(|code| format!(": {code}")).unwrap_or_default();
+        let code = self.code.as_ref().map_or_default(|code| format!(": {code}"));
         let result = match self.result {
             RunResult::Done => "done",
             RunResult::FailedCheck => "final check failed",

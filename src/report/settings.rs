@@ -95,7 +95,7 @@ fn private_files_at(plan: &Plan, step: &Step) -> Vec<String> {
     }
 
     let Some(all) = plan.settings() else {
-        let values = plan.entry_for(step).map(|entry| settings_of(&entry)).unwrap_or_default();
+        let values = plan.entry_for(step).map_or_default(|entry| settings_of(&entry));
         let has_secret = values.values().any(|value| value == WITHHELD);
         return Vec::from_iter(
             has_secret.then(|| describe("the settings file".to_owned(), "root")),

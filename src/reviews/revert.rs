@@ -96,7 +96,7 @@ impl TopologyValues {
             }
             Value::Array(members) if path == "/members" => {
                 for member in members {
-                    let name = member.get("name").map(unquoted).unwrap_or_default();
+                    let name = member.get("name").map_or_default(unquoted);
                     self.insert(&format!("{path}/{name}"), member);
                 }
             }

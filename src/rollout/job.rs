@@ -161,8 +161,7 @@ impl CiJob {
 
     /// Writes a comment on pull request `number`: replaces the comment `id`, or adds a new one.
     pub(super) fn write(&self, number: u64, id: Option<u64>, body: &str) -> Result<(), Finding> {
-        let [number, id] =
-            [Some(number), id].map(|it| it.map(|it| it.to_string()).unwrap_or_default());
+        let [number, id] = [Some(number), id].map(|it| it.map_or_default(|it| it.to_string()));
         self.call("write", &[number.as_ref(), id.as_ref()], &json!({ "body": body }).to_string())
             .map(drop)
     }

@@ -143,7 +143,7 @@ impl<'a> ApplyJobRun<'a> {
             resumed.extend(request.is_resumed_by(job).then_some(*number));
         }
 
-        let newest = reviews.commits.first().map(|commit| commit.id.clone()).unwrap_or_default();
+        let newest = reviews.commits.first().map_or_default(|commit| commit.id.clone());
         Ok(Self {
             job,
             fleet,

@@ -127,7 +127,7 @@ fn comment_on(
         }
     }
 
-    let age = planned.age.as_ref().map(|age| format!(", {age}")).unwrap_or_default();
+    let age = planned.age.as_ref().map_or_default(|age| format!(", {age}"));
     let footer = format!("Planned for commit {} in {}{age}.", job.request_commit, job.run_link());
     let mut comment = PullRequestComment::new(
         &job.name,

@@ -146,8 +146,7 @@ impl<'j> ReviewFinder<'j> {
             last = number;
 
             let request = number.and_then(|number| self.requests.get(&number));
-            let review =
-                request.map(|it| self.review(it, &comments(it), &path)).unwrap_or_default();
+            let review = request.map_or_default(|it| self.review(it, &comments(it), &path));
             let is_done = review.is_done;
             all.push((review, number.map(|number| ReviewLocation { number, path })));
             if is_done {

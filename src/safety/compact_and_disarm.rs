@@ -89,7 +89,7 @@ fn still_full(evidence: &NamedEvidence, assumed_quota: Option<Size>) -> Option<F
     }
 
     let keys = full().filter_map(|member| databases.get(member)?.keys).max();
-    let keys = keys.map(|keys| format!("; the number of keys is {keys}")).unwrap_or_default();
+    let keys = keys.map_or_default(|keys| format!("; the number of keys is {keys}"));
     let finding = finding.detail(format!("keys and leases take that space{keys}"));
     Some(with_more_room(finding, size))
 }

@@ -210,7 +210,8 @@ fn unzip(file: File, out: &mut File) -> Result<(), UnpackError> {
     for index in 0..archive.len() {
         let entry = archive.by_index(index).map_err(unread)?;
         if !entry.is_dir() {
-            listing.take(entry.name().to_owned(), entry.size(), entry, out)?;
+            let name = String::from_utf8_lossy(entry.name_raw()).into_owned();
+            listing.take(name, entry.size(), entry, out)?;
         }
     }
     listing.end(ArchiveFormat::Zip)

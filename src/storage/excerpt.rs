@@ -50,7 +50,7 @@ pub(crate) struct WriteFingerprint {
 
 impl WriteFingerprint {
     pub(crate) fn revision(&self) -> u64 {
-        self.position.first_chunk().copied().map(u64::from_be_bytes).unwrap_or_default()
+        self.position.first_chunk().copied().map_or_default(u64::from_be_bytes)
     }
 }
 

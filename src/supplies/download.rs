@@ -13,7 +13,7 @@ use crate::base::p521;
 use crate::base::url::is_localhost;
 
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
-const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(15 * 60);
+const DOWNLOAD_TIMEOUT: Duration = Duration::from_mins(15);
 
 /// The width of the progress bar, in characters.
 const BAR: usize = 20;
@@ -68,9 +68,8 @@ impl<R: Read> Read for ProgressReader<'_, R> {
         self.done += length;
 
         let filled = self.total.and_then(|total| (self.done * BAR).checked_div(total));
-        let bar = filled
-            .map(|filled| format!(" [{:<BAR$}]", "#".repeat(filled.min(BAR))))
-            .unwrap_or_default();
+        let bar =
+            filled.map_or_default(|filled| format!(" [{:<BAR$}]", "#".repeat(filled.min(BAR))));
         self.line = AwaitedGuard::new(&format!("{}{bar} {} MiB", self.name, self.done >> 20));
         Ok(length)
     }

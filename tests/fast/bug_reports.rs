@@ -20,7 +20,7 @@ fn the_log_has_one_level() {
 #[test]
 fn a_panic_says_how_to_report_it() {
     if env::var_os("ETCDPLAN_TEST_PANIC").is_some() {
-        etcdplan::main();
+        let _ = etcdplan::main();
         panic!("the cause");
     }
     let mut again = Command::new(env::current_exe().unwrap());

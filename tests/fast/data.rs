@@ -76,7 +76,7 @@ fn describe(disk: &Disk) -> String {
         format!("voters=({}) learners=({})", names(list, Role::Voter), names(list, Role::Learner))
     });
     let next = if now == next { String::new() } else { format!("\n  then: {next}") };
-    let flaw = disk.flaw.map(|flaw| format!(", {flaw:?}")).unwrap_or_default();
+    let flaw = disk.flaw.map_or_default(|flaw| format!(", {flaw:?}"));
     let (last, proven) = (disk.log.end(), disk.log.committed);
     format!("  {:?}{flaw}: {last}, {proven} committed\n  {now}{next}", disk.state)
 }

@@ -251,7 +251,7 @@ fn told_of_m4(change: impl FnOnce(&mut Topology, &mut Observation)) -> (String, 
     let (mut wanted, mut live): (Topology, Observation) = ("m1 m2 m4".notation(), THREE.notation());
     change(&mut wanted, &mut live);
     let plan = build(&wanted, &live, &PlanOptions { allow_outage: true, ..PlanOptions::default() });
-    let told = plan.findings.first().map(ToString::to_string).unwrap_or_default();
+    let told = plan.findings.first().map_or_default(ToString::to_string);
     let allowed = plan.steps.iter().filter(|_| plan.applyable);
     let steps: Vec<_> = allowed.map(|step| step.action.to_string()).collect();
     (told, steps.join(", "))
@@ -430,7 +430,7 @@ fn a_healthy_member_is_not_replaced_at_its_own_place() {
         let mut options = PlanOptions::default();
         change(&mut wanted, &mut options);
         let plan = build(&wanted, &live, &options);
-        let told = plan.findings.first().map(ToString::to_string).unwrap_or_default();
+        let told = plan.findings.first().map_or_default(ToString::to_string);
         (told, plan.steps.iter().map(|step| format!("{}, ", step.action)).collect::<String>())
     };
     let is_in_place =

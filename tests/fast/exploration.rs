@@ -324,7 +324,7 @@ impl<'p> State<'p> {
             Hazard::V2Key => json!({ "features": { "v2Keys": "present" } }),
         });
         let mut evidence: Evidence =
-            shown.map(|shown| serde_json::from_value(shown).unwrap()).unwrap_or_default();
+            shown.map_or_default(|shown| serde_json::from_value(shown).unwrap());
         evidence.databases = databases(&live, 1);
         live.observed_at = "2026-01-01T00:00:00Z".into();
         Recording { live, evidence }

@@ -65,7 +65,7 @@ fn row(argument: &Arg) -> String {
     let name = [short, long, value].into_iter().flatten().collect::<Vec<_>>().join(" ");
 
     let help = argument.get_long_help().or(argument.get_help());
-    let help = help.map(ToString::to_string).unwrap_or_default();
+    let help = help.map_or_default(ToString::to_string);
     let mut words: Vec<_> =
         help.split("\n\n").map(|it| it.trim_end_matches('.').to_owned()).collect();
     let values =

@@ -105,7 +105,7 @@ fn calls() -> Vec<(ItemPath, ItemPath)> {
             );
         }
     }
-    assert!(!calls.is_empty());
+    assert_ne!(calls, []);
     calls
 }
 

@@ -161,7 +161,7 @@ fn data_that_does_not_belong_here_is_told() {
         let mut survey: Survey = "voters=(m1-@15 m2-@15 m3-@15)".notation();
         change(&mut survey);
         let findings = recover(file, &survey, &Source::default()).findings;
-        findings.first().map(Finding::to_string).unwrap_or_default()
+        findings.first().map_or_default(Finding::to_string)
     };
     // The other two are enough.
     let replaced = |survey: &mut Survey| {
@@ -311,11 +311,7 @@ fn a_plan_made_without_a_disk_is_stale() {
         assert!(plan.applyable, "{:?}", plan.findings);
         let survey: Survey = now.notation();
         let stale = check_disks(plan, survey.disks).err();
-        assert_eq!(
-            stale.map(|it| it.message.as_str().to_owned()).unwrap_or_default(),
-            told,
-            "{now}"
-        );
+        assert_eq!(stale.map_or_default(|it| it.message.as_str().to_owned()), told, "{now}");
     }
     // Data that belongs to the new cluster does not make the plan stale.
     let mut survey: Survey = "voters=(m1^@15 m2-@10 m3--)".notation();

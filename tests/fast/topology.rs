@@ -133,7 +133,7 @@ fn members_behind_a_service() {
     let plan = |text: &str| {
         build(&load("file.yaml", text.as_bytes()).unwrap().topology, &live, &PlanOptions::default())
     };
-    assert!(plan(&text).steps.is_empty());
+    assert_eq!(plan(&text).steps, []);
     // m3 need not free the service URL first. Nor is it used as m3's host, or as a listen address.
     let replaced = plan(&text.replace("m3", "m4").replace("10.0.0.3:", "10.0.0.4:"));
     assert_eq!(replaced.steps[0].action.to_string(), "addLearner m4");

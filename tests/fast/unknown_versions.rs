@@ -20,7 +20,7 @@ fn a_plan_names_the_members_that_run_it() {
     assert!(warning.contains("m1, m2 and m3") && plan.applyable, "{warning}");
 
     let known = inputs("voters=(m1*@3.7.99 m2@3.7.99 m3@3.7.99)", "m1 m2 m3").document();
-    assert!(warnings(&known.findings).is_empty());
+    assert_eq!(warnings(&known.findings), [""; 0]);
 }
 
 #[test]

@@ -69,7 +69,7 @@ fn the_version_that_will_run_is_judged() {
         let plan = inputs.document();
         assert!(plan.applyable);
         let of_next = plan.findings.iter().find(|it| it.message.as_str().contains("plan starts"));
-        of_next.map(ToString::to_string).unwrap_or_default()
+        of_next.map_or_default(ToString::to_string)
     };
     let back = bugs("3.5.30", "3.5.2");
     assert!(back.contains("13766") && back.contains("choose 3.5.35 or later"), "{back}");

@@ -4,11 +4,7 @@
 //! the newest etcd.
 
 #![expect(
-    clippy::unwrap_used,
-    clippy::panic,
-    clippy::indexing_slicing,
     clippy::string_slice,
-    clippy::print_stdout,
     clippy::disallowed_methods,
     reason = "a test may panic, takes time, and says what happened"
 )]

@@ -68,7 +68,7 @@ pub(crate) fn run(layout: &Layout) {
             .trim(),
             "inactive"
         );
-        assert!(processes(host).is_empty());
+        assert!(processes(host).is_empty(), "etcd still runs on the old host");
         bed::run(host, &format!("test -s {}/member/snap/db", layout.data_dir));
     }
     assert_eq!(state(), before);

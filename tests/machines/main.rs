@@ -4,14 +4,7 @@
 //! Each trial boots a bed of five machines, then runs this program again on their network. `STORIES` lists the
 //! trials, and `tests/README.md` describes the beds.
 
-#![expect(
-    clippy::unwrap_used,
-    clippy::panic,
-    clippy::indexing_slicing,
-    clippy::string_slice,
-    clippy::print_stdout,
-    reason = "a test may panic, and says what happened"
-)]
+#![expect(clippy::string_slice, reason = "a test may panic, and says what happened")]
 
 mod ansible;
 mod apiserver;

@@ -23,7 +23,7 @@ fn lived(story: &str) -> Life {
 /// What `status --hosts` reports as unfinished after these lines.
 fn reported(lines: &str) -> String {
     let finding = lived(&format!("{CLUSTER}\n{lines}")).unfinished_apply();
-    finding.map(|finding| finding.to_string()).unwrap_or_default()
+    finding.map_or_default(|finding| finding.to_string())
 }
 
 #[test]

@@ -60,7 +60,7 @@ impl Run<'_> {
         }
 
         let name = &step.action.member;
-        let health = cluster.members.get(name).map(|member| member.health).unwrap_or_default();
+        let health = cluster.members.get(name).map_or_default(|member| member.health);
         let event =
             if self.plan.may_skip(step) { "was healthy after its step" } else { "was started" };
         Err(Code::StepEffectPending.not_yet(format!("{name} {event}, and is {health} now")))

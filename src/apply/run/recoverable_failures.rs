@@ -112,7 +112,7 @@ impl Run<'_> {
 
         let member = &step.action.member;
         let base = self.plan.stages.first().and_then(|base| base.members.get(member));
-        let peer_urls = &base.map(|base| base.peer_urls.clone()).unwrap_or_default();
+        let peer_urls = &base.map_or_default(|base| base.peer_urls.clone());
         let start = Op::Start { at: from.clone() };
         let update = Op::UpdatePeerUrls { peer_urls: peer_urls.clone() };
 

@@ -64,7 +64,7 @@ impl HealthStreak {
     /// counts, because the moment at which each one saw the member is unknown.
     fn record(&mut self, holds: bool, began: Duration, ended: Duration, required: Duration) {
         self.since = if holds { self.since.or(Some(ended)) } else { None };
-        self.length = self.since.map(|since| began.saturating_sub(since)).unwrap_or_default();
+        self.length = self.since.map_or_default(|since| began.saturating_sub(since));
         self.has_passed |= holds && self.length >= required;
     }
 }

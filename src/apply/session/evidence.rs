@@ -62,11 +62,11 @@ struct ProcessFingerprint {
 
 impl GatheredEvidence {
     pub(super) fn comparison(&self) -> Comparison {
-        self.data.as_ref().map(|data| data.value.clone()).unwrap_or_default()
+        self.data.as_ref().map_or_default(|data| data.value.clone())
     }
 
     fn features(&self) -> Features {
-        self.for_start.as_ref().map(|start| start.value.features).unwrap_or_default()
+        self.for_start.as_ref().map_or_default(|start| start.value.features)
     }
 
     /// Returns which evidence must still be gathered for an action. Certificates may have expired, and clients may have
@@ -121,9 +121,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             data: self.auxiliary.evidence.comparison(),
             databases: self.etcd.databases(),
             broken_links: self.etcd.broken_links(),
-            certificates: for_start
-                .map(|start| start.value.certificates.clone())
-                .unwrap_or_default(),
+            certificates: for_start.map_or_default(|start| start.value.certificates.clone()),
             features: self.auxiliary.evidence.features(),
             installs: self.auxiliary.installs.records.unproven(&self.progress.last_observation),
             quotas_on_hosts: self.checked.quotas.clone(),

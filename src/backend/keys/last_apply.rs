@@ -214,7 +214,7 @@ pub(crate) async fn reboots(
     etcd: &impl Etcd,
     observation: &Observation,
 ) -> Result<Reboots, Finding> {
-    Ok(read_intent(etcd, observation).await?.map(|intent| intent.reboots).unwrap_or_default())
+    Ok(read_intent(etcd, observation).await?.map_or_default(|intent| intent.reboots))
 }
 
 async fn read_intent(
@@ -258,7 +258,7 @@ pub(crate) async fn suspects(
         return BTreeMap::new();
     }
     let last = change(etcd, observation).await.unwrap_or_default();
-    last.map(|last| last.suspects(observation)).unwrap_or_default()
+    last.map_or_default(|last| last.suspects(observation))
 }
 
 /// Adds a member's failure to the record of the last change, and leaves the rest of the key as it is. The error is

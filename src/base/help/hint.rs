@@ -275,7 +275,7 @@ impl Hint {
             }
         };
 
-        let title = self.title.as_ref().map(|title| format!("{title}: ")).unwrap_or_default();
+        let title = self.title.as_ref().map_or_default(|title| format!("{title}: "));
         format!("{order}{title}{sentence}").into()
     }
 

@@ -29,7 +29,7 @@ pub(super) fn conclude(
     apply: ClusterApply<'_>,
 ) -> Result<(), Vec<Finding>> {
     let console = apply.console;
-    let errors = ending.result.as_ref().err().map(Vec::as_slice).unwrap_or_default();
+    let errors = ending.result.as_ref().err().map_or_default(Vec::as_slice);
     let is_new = |finding: &&Finding| errors.iter().all(|error| error.code != finding.code);
     let follow_up = progress.final_findings.iter().filter(is_new);
     console.report(&follow_up.cloned().map(Finding::into_warning).collect::<Vec<_>>());
@@ -115,21 +115,21 @@ fn print_outcome(
     console: Console,
 ) -> Result<(), Vec<Finding>> {
     console.report(&outcome.findings);
-    let verdict = outcome.verdict.as_ref().map(|line| format!("{line}\n")).unwrap_or_default();
+    let verdict = outcome.verdict.as_ref().map_or_default(|line| format!("{line}\n"));
 
     let Summary { add, change, destroy, .. } = plan.summary;
     let skipped = &ending.aftermath.not_restarted;
     // A learner whose restart is skipped may still be promoted.
     let is_promoted = |name| plan.steps_of(name).any(|step| step.op() == &Op::Promote);
     let change = change.saturating_sub(skipped.iter().filter(|name| !is_promoted(*name)).count());
-    let skips = skipped_restarts(&ending.aftermath).map(|line| line + "\n").unwrap_or_default();
+    let skips = skipped_restarts(&ending.aftermath).map_or_default(|line| line + "\n");
 
     let last_line = if ending.has_acted {
         format!("Apply complete! {add} added, {change} changed, {destroy} destroyed.")
     } else {
         "No changes. Every step was already done.".to_owned()
     };
-    let but = reservation(outcome).map(|why| format!("But {why}.\n")).unwrap_or_default();
+    let but = reservation(outcome).map_or_default(|why| format!("But {why}.\n"));
     console.print(&format!("{verdict}{skips}{last_line}\n{but}")).map(drop)
 }
 

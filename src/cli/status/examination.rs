@@ -85,7 +85,7 @@ async fn members_and_hosts(
 ) -> Result<ExaminedCluster, Vec<Finding>> {
     let login = &args.login;
     let (cluster, route) = &args.connection.reach(wanted, &login.ssh, login.hosts, console).await?;
-    let endpoints = &cluster.as_ref().map(|it| it.settings().endpoints.clone()).unwrap_or_default();
+    let endpoints = &cluster.as_ref().map_or_default(|it| it.settings().endpoints.clone());
     let dialer = &Arc::default();
     let source =
         HostSource { login, wanted, route, endpoints, skips_unlisted: true, dialer, console };

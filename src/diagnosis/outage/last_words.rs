@@ -79,7 +79,7 @@ pub(super) fn describe_last_exit(
         EtcdProcessState::Vanished => ", as after a kill or for lack of memory",
         _ => "",
     };
-    let reason = message.map(|message| format!(": {}", quoted(message))).unwrap_or_default();
+    let reason = message.map_or_default(|message| format!(": {}", quoted(message)));
     let first = format!("{supervisor} {what}{when}{guess}{reason}");
 
     let earlier =

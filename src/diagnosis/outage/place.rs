@@ -128,8 +128,7 @@ fn stored_member(
     anchor: Option<&MemberSite>,
 ) -> Option<LiveMember> {
     let owner = site.owner().map(|owner| owner.member);
-    let list =
-        anchor.and_then(MemberSite::history).map(|it| it.members.as_slice()).unwrap_or_default();
+    let list = anchor.and_then(MemberSite::history).map_or_default(|it| it.members.as_slice());
     let fitting = list.iter().map(LiveMember::from).filter(|member| fits(entry, member));
     let Some(listed) = fitting.max_by_key(|member| Some(member.id) == owner) else {
         // That list may be older than the member. But data of the reference member is a copy on any other host.

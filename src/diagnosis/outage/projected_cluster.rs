@@ -64,7 +64,7 @@ impl ProjectedCluster {
             live: Observation { members: outage.members.clone(), ..live },
             hosts: MemberSites(outage.places.iter().map(site).collect()),
             // All other evidence is about the members that answer.
-            evidence: outage.live.map(|_| outage.file.evidence.clone()).unwrap_or_default(),
+            evidence: outage.live.map_or_default(|_| outage.file.evidence.clone()),
             damaged: Vec::new(),
             settled: Vec::new(),
         };

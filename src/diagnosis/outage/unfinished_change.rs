@@ -15,7 +15,7 @@ impl<'a> OutageContext<'a> {
 
     /// Returns the same change with or without a quorum. It is empty if no member answers.
     pub(super) fn recorded_change(&self) -> MemberListChange<'a> {
-        self.file.evidence.intent.as_ref().map(Intent::member_list_change).unwrap_or_default()
+        self.file.evidence.intent.as_ref().map_or_default(Intent::member_list_change)
     }
 
     /// Groups the faults into incidents. Those of members that an unfinished apply adds or removes come last, and get

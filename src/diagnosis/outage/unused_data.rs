@@ -29,7 +29,7 @@ impl OutageContext<'_> {
 
         let names = listed(&members);
         let message = format!("an unused data directory of {names} has writes the cluster lacks");
-        let revision = current.map(|it| format!(", at revision {it}")).unwrap_or_default();
+        let revision = current.map_or_default(|it| format!(", at revision {it}"));
         let used = format!("etcd runs on `{}/member`{revision}", source.site.data()?.path);
         let host = format!("`{}`", source.site.host);
         let database = shell_words::join([format!("{}/snap/db", newest.path)]);

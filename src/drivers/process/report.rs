@@ -104,12 +104,9 @@ impl ProcessDriver {
             state: run,
             idle_seconds: written.and_then(|time| Some(time.elapsed().ok()?.as_secs())),
             log,
-            callers: runs_at
-                .map(|now| RejectedCallers::read(&sources, now, "Z"))
-                .unwrap_or_default(),
+            callers: runs_at.map_or_default(|now| RejectedCallers::read(&sources, now, "Z")),
             failed_handshakes: runs_at
-                .map(|now| FailedHandshakes::read(&sources, now, "Z"))
-                .unwrap_or_default(),
+                .map_or_default(|now| FailedHandshakes::read(&sources, now, "Z")),
             is_database_damaged: database.as_ref().is_some_and(DatabaseExcerpt::is_damaged),
             open_files: process.and_then(|(pid, _)| open_files(pid)),
             ..LastStart::default()
@@ -189,5 +186,5 @@ fn end_of(log: &Path) -> io::Result<String> {
     let (mut file, mut bytes) = (File::open(log)?, Vec::new());
     file.seek(SeekFrom::Start(file.metadata()?.len().saturating_sub(LOG_BYTES)))?;
     file.read_to_end(&mut bytes)?;
-    Ok(String::from_utf8_lossy(&bytes).into_owned())
+    Ok(String::from_utf8_lossy_owned(bytes))
 }

@@ -28,7 +28,7 @@ impl ProcessDriver {
 
         let local = self.settings(start);
         let start = &local.reveal(start);
-        let wanted = start.entry.as_ref().map(variables).unwrap_or_default();
+        let wanted = start.entry.as_ref().map_or_default(variables);
         let mut settings = settings_of(pid);
         for (key, value) in settings.iter_mut().flatten() {
             *value = secret_values::redacted(key, value, &wanted);

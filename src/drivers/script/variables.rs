@@ -64,17 +64,15 @@ pub(super) fn all(job: &Job, host: &ScriptInputs) -> ScriptVariables {
         ),
         ("WRITES", yes_or_no(host.may_write_settings)),
         ("ETCD", host.etcd.as_deref().unwrap_or("etcd").to_owned()),
-        ("VERSION", version.map(|version| version.to_string()).unwrap_or_default()),
-        ("LATEST_MINOR", job.version_limit.map(|it| it.minor.to_string()).unwrap_or_default()),
+        ("VERSION", version.map_or_default(|version| version.to_string())),
+        ("LATEST_MINOR", job.version_limit.map_or_default(|it| it.minor.to_string())),
         ("ETCDPLAN", host.etcdplan.as_deref().unwrap_or("etcdplan").to_owned()),
-        ("BOOT", host.boot.clone().map(|boot| boot.0).unwrap_or_default()),
+        ("BOOT", host.boot.clone().map_or_default(|boot| boot.0)),
         ("IS_DISABLED", yes_or_no(host.is_disabled)),
-        ("STARTER", starter.map(EtcdStarter::name).unwrap_or_default()),
+        ("STARTER", starter.map_or_default(EtcdStarter::name)),
         (
             "REMEDY",
-            starter
-                .map(|starter| starter.how_to_disable().text().as_str().to_owned())
-                .unwrap_or_default(),
+            starter.map_or_default(|starter| starter.how_to_disable().text().as_str().to_owned()),
         ),
     ];
 
@@ -155,7 +153,7 @@ fn of_container(container: &Container, maker: &ContainerMaker) -> ScriptVariable
         ContainerMaker::Compose(compose) => ("none", Some(compose)),
         ContainerMaker::Nothing => ("none", None),
     };
-    let options = compose.map(|compose| compose.project.options()).unwrap_or_default();
+    let options = compose.map_or_default(|compose| compose.project.options());
 
     vec![
         ("SUPERVISOR", "container".to_owned()),
@@ -171,11 +169,8 @@ fn of_container(container: &Container, maker: &ContainerMaker) -> ScriptVariable
             "COMPOSE_OPTIONS",
             options.iter().map(|option| quote(option)).collect::<Vec<_>>().join(" "),
         ),
-        (
-            "PROJECT_DIR",
-            compose.map(|compose| compose.project.directory.clone()).unwrap_or_default(),
-        ),
-        ("SERVICE", compose.map(|compose| compose.service.clone()).unwrap_or_default()),
+        ("PROJECT_DIR", compose.map_or_default(|compose| compose.project.directory.clone())),
+        ("SERVICE", compose.map_or_default(|compose| compose.service.clone())),
     ]
 }
 
@@ -184,7 +179,7 @@ fn of_originals(write: Option<&OriginalsWrite>) -> ScriptVariables {
         BASE64_STANDARD.encode(file.and_then(OriginalsFile::text).unwrap_or_default())
     };
     vec![
-        ("ORIGINALS_NAME", write.map(|write| write.name.clone()).unwrap_or_default()),
+        ("ORIGINALS_NAME", write.map_or_default(|write| write.name.clone())),
         ("ORIGINALS_BEFORE", encoded(write.map(|write| &write.before))),
         ("ORIGINALS_AFTER", encoded(write.map(|write| &write.after))),
     ]
@@ -196,9 +191,9 @@ fn move_variables(job: &Job, host: &ScriptInputs) -> ScriptVariables {
         ("FROM_HOST", origin.host.clone().unwrap_or_default()),
         // Quoted twice, because a shell on the source host parses them again.
         ("FROM_DIR", quote(origin.data_dir.as_deref().unwrap_or_default())),
-        ("FROM_WAL_DIR", origin.wal_dir.as_deref().map(quote).unwrap_or_default()),
-        ("LOCATE", Script::locate_source(job, host).map(|script| script.text).unwrap_or_default()),
-        ("AT_SOURCE", Script::at_source(job, host).map(|script| script.text).unwrap_or_default()),
+        ("FROM_WAL_DIR", origin.wal_dir.as_deref().map_or_default(quote)),
+        ("LOCATE", Script::locate_source(job, host).map_or_default(|script| script.text)),
+        ("AT_SOURCE", Script::at_source(job, host).map_or_default(|script| script.text)),
     ]
 }
 

@@ -171,9 +171,7 @@ impl RootShell {
         };
         match timeout(limit, read).await {
             Ok(Ok(_)) if line.ends_with(self.mark.as_bytes()) => Ok(None),
-            Ok(Ok(_)) if line.pop() == Some(b'\n') => {
-                Ok(Some(String::from_utf8_lossy(&line).into_owned()))
-            }
+            Ok(Ok(_)) if line.pop() == Some(b'\n') => Ok(Some(String::from_utf8_lossy_owned(line))),
             Ok(_) => Err(self.ended(limit).await),
             Err(_) => Err(ShellFailure::Stalled(limit)),
         }

@@ -305,8 +305,8 @@ mod tests {
 
     #[test]
     fn lag_a_torn_answer_and_a_compaction_prove_nothing() {
-        assert!(grouped(["4@20 4@20", "14@30 14@30", "14@31 14@31"]).is_empty());
-        assert!(grouped(["4@20 4@30", "14@30 14@30", "14@30 14@30"]).is_empty());
-        assert!(grouped(["4@20 #7/1", "4@20 #8/3", "4@20 #8/3"]).is_empty());
+        assert_eq!(grouped(["4@20 4@20", "14@30 14@30", "14@31 14@31"]), Vec::<Vec<u64>>::new());
+        assert_eq!(grouped(["4@20 4@30", "14@30 14@30", "14@30 14@30"]), Vec::<Vec<u64>>::new());
+        assert_eq!(grouped(["4@20 #7/1", "4@20 #8/3", "4@20 #8/3"]), Vec::<Vec<u64>>::new());
     }
 }

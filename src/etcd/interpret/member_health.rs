@@ -258,6 +258,6 @@ impl ClusterView<'_> {
 
     fn disk_stall(&self, listed: &PbMember) -> String {
         let stall = self.page(MemberId(listed.id)).and_then(Metrics::disk_stall);
-        stall.map(|stall| format!("; {stall}")).unwrap_or_default()
+        stall.map_or_default(|stall| format!("; {stall}"))
     }
 }

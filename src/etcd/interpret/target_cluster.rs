@@ -39,7 +39,7 @@ pub(super) fn cluster(answers: &ClusterAnswers) -> Result<ClusterId, Vec<Finding
         .help("name endpoints of one cluster");
     for (id, urls) in meant {
         let view = ClusterView::new(answers, id);
-        let members = view.map(|view| names(&view.listed)).unwrap_or_default();
+        let members = view.map_or_default(|view| names(&view.listed));
         finding = finding.detail(format!("{id} has {members}: `{}`", urls.join("`, `")));
     }
     Err(finding.into())

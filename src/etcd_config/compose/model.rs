@@ -104,7 +104,7 @@ impl<'p> MergedComposeProject<'p> {
             }
         }
 
-        for (name, fields) in root.get("services").map(mapping).unwrap_or_default() {
+        for (name, fields) in root.get("services").map_or_default(mapping) {
             let new = ComposeServiceDefinition {
                 name: name.clone(),
                 file: path.to_owned(),

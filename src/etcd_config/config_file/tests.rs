@@ -117,7 +117,7 @@ fn every_release_takes_the_types_that_are_written() {
     let releases = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/target/etcd")).unwrap();
     let programs = releases.map(|release| release.unwrap().path().join("etcd"));
     let programs: Vec<_> = programs.filter(|program| program.exists()).collect();
-    assert!(!programs.is_empty());
+    assert!(!programs.is_empty(), "no etcd was found");
     for program in programs {
         let run = |arguments: &[&str]| {
             let output = Command::new(&program).args(arguments).output().unwrap();

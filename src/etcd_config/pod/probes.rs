@@ -11,7 +11,7 @@ use crate::base::url::{Url, Urls};
 pub(super) fn urls(manifest: &str) -> Urls {
     let pod: Value = serde_yaml::from_str(manifest).unwrap_or_default();
     let containers = pod.get("spec").and_then(|spec| spec.get("containers")?.as_sequence());
-    let containers = containers.map(Vec::as_slice).unwrap_or_default();
+    let containers = containers.map_or_default(Vec::as_slice);
     let is_etcd = |container: &&Value| {
         containers.len() == 1 || container.get("name").is_some_and(|name| name == "etcd")
     };

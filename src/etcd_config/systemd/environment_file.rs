@@ -66,7 +66,7 @@ impl EnvironmentFile {
         let text = self.text.text();
         let newline = lines::newline(&text);
         let last = self.assignments.last();
-        let last_lines = last.map(|last| self.text.part(last.lines.clone())).unwrap_or_default();
+        let last_lines = last.map_or_default(|last| self.text.part(last.lines.clone()));
 
         let mut quoted =
             self.assignments.iter().filter(|assignment| assignment.value.quote() != Quote::None);

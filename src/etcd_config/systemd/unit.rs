@@ -180,7 +180,7 @@ fn drop_ins(names: &[UnitName], disk: &DiskOverlay) -> Vec<FetchedFile> {
 /// `a-.service`, `a-@c.service` and so on.
 fn drop_in_folders(name: UnitName) -> Vec<String> {
     let mut folders = vec![format!("{}.d", name.full())];
-    folders.extend(name.template().map(drop_in_folders).unwrap_or_default());
+    folders.extend(name.template().map_or_default(drop_in_folders));
 
     let stem = name.prefix.strip_suffix('-').unwrap_or(name.prefix);
     if let Some(dash) = stem.rfind('-').filter(|&dash| dash > 0)

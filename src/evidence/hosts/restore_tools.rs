@@ -187,7 +187,7 @@ mod tests {
 
     #[test]
     fn the_restorer_fits_etcd() {
-        let chosen = |found| tools(found).restorer().map(|it| it.path.clone()).unwrap_or_default();
+        let chosen = |found| tools(found).restorer().map_or_default(|it| it.path.clone());
         assert_eq!(chosen("etcd@3.4.23 etcdutl@3.5.30 etcdctl@3.4.23"), "etcdctl@3.4.23");
         assert_eq!(chosen("etcd@3.5.30 etcdutl@3.5.16 etcdctl@3.5.30"), "etcdutl@3.5.16");
         assert_eq!(chosen("etcd@3.5.30 etcdutl@3.6.16 etcdctl@3.5.30"), "etcdctl@3.5.30");

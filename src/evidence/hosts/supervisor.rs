@@ -103,7 +103,7 @@ impl ManifestState {
     /// Tells from a manifest's file name whether the kubelet reads it, and returns the path that it has when active.
     pub(crate) fn of_file(path: &str) -> (Self, String) {
         let (folder, name) = path.rsplit_once('/').unwrap_or(("", path));
-        match name.strip_prefix('.').and_then(|name| name.strip_suffix(".stopped")) {
+        match name.strip_circumfix('.', ".stopped") {
             Some(name) => (Self::Parked, format!("{folder}/{name}")),
             None => (Self::Active, path.to_owned()),
         }

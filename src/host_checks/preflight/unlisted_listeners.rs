@@ -61,7 +61,7 @@ pub(crate) fn describe_unlisted(topology: &Topology, hosts: &MemberSites) -> Vec
 /// Returns the listeners that a host has stored, and those of its process unless a plan `starts` another one.
 fn open_on(facts: &HostFacts, key: &SettingName, starts: bool) -> Urls {
     let stored = urls(&facts.settings().unwrap_or_default(), key);
-    let running = facts.running().filter(|_| !starts).map(|it| urls(it, key)).unwrap_or_default();
+    let running = facts.running().filter(|_| !starts).map_or_default(|it| urls(it, key));
     stored.iter().chain(running.iter().filter(|url| !stored.contains(url))).cloned().collect()
 }
 

@@ -209,8 +209,7 @@ fn deleted_database(start: &StartContext<'_>) -> Finding {
     let mut healthy =
         start.members.iter().filter(|it| it.health == Health::Healthy && it.role == Role::Voter);
     let peer = healthy.find(|it| job.live.iter().all(|own| own.id != it.id));
-    let source =
-        peer.map(|peer| format!(" --trust {}", HintMembers::named([peer]))).unwrap_or_default();
+    let source = peer.map_or_default(|peer| format!(" --trust {}", HintMembers::named([peer])));
     start
             .refusal(format!("the database of {member} was deleted from `{path}`"))
             .detail("it still serves from the open file, which is lost when its process ends")

@@ -126,7 +126,7 @@ pub(super) fn accepts_flags(start: &StartContext<'_>) -> Vec<Finding> {
 /// Whether the file gives a setting a value that the host lacks. The probe has tried the file's value, which a start
 /// without etcdplan does not get.
 fn is_only_in_file(start: &StartContext<'_>, key: &SettingName) -> bool {
-    let wanted = start.topology.member(&start.job.member).map(settings_of).unwrap_or_default();
+    let wanted = start.topology.member(&start.job.member).map_or_default(settings_of);
     wanted.get(key).is_some_and(|value| start.values.get(key) != Some(value))
 }
 
@@ -153,7 +153,7 @@ fn use_of(start: &StartContext<'_>, key: &SettingName) -> Option<SettingUse> {
         return Some(SettingUse::Flag);
     }
 
-    let wanted = start.topology.member(&start.job.member).map(settings_of).unwrap_or_default();
+    let wanted = start.topology.member(&start.job.member).map_or_default(settings_of);
     let is_in_file = wanted.get(key).is_some_and(|value| !value.is_empty());
     // The start of a member that is down must not wait for an edit of the file.
     let is_required = is_in_file

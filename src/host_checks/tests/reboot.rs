@@ -15,7 +15,7 @@ fn of_reboot(mut bed: Bed, change: impl FnOnce(&mut Bed)) -> String {
     let mut plan = bed.plan();
     plan.requires.reboot = Some(RebootMethod::default());
     let review = review(&plan, &bed.hosts, None);
-    assert!(review.settings.is_empty());
+    assert_eq!(review.settings, []);
     codes(&review.findings)
 }
 

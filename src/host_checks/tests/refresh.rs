@@ -40,7 +40,7 @@ fn hide(bed: &mut Bed, number: usize) {
 fn drift_is_a_restart_with_a_record_and_without() {
     let (mut bed, record) = settled("m1 m2 m3");
     for record in [&record, &GivenSettings::default()] {
-        assert!(restarts(&bed.refreshed(record)).is_empty());
+        assert_eq!(restarts(&bed.refreshed(record)), [""; 0]);
     }
     bed.stored(2).get_mut("GOGC").unwrap().value = "80".to_owned();
     for record in [&record, &GivenSettings::default()] {
@@ -105,7 +105,7 @@ fn a_restart_that_would_be_refused_does_not_block_a_replacement() {
     assert_eq!(restarts(&bed.refreshed(&record)), ["m2"]);
     bed.host(2).forced_in = Some("/etc/etcd.env".to_owned());
     let plan = bed.refreshed(&record);
-    assert!(restarts(&plan).is_empty());
+    assert_eq!(restarts(&plan), [""; 0]);
     assert!(["W0513", "W0515"].iter().all(|code| codes(&plan.findings).contains(code)));
 }
 
@@ -160,7 +160,7 @@ fn a_dropped_listener_is_closed_also_after_an_interruption_or_in_a_successor() {
         assert!(closed.contains(&Url::observed(url)), "{closed}");
     }
     begun.confirm(id, &entry);
-    assert!(begun.changes(Some(id), &entry).is_empty());
+    assert_eq!(begun.changes(Some(id), &entry), []);
 }
 
 #[test]

@@ -40,7 +40,7 @@ fn only_a_replacement_moves_a_member_to_another_directory() {
     bed.requests.replace.clear();
     (bed.topology.members[2].host.data_dir, bed.host(3).relocation) =
         (Some("/data/m3".to_owned()), None);
-    assert!(plan(&bed).findings.is_empty());
+    assert_eq!(plan(&bed).findings, []);
 }
 
 #[test]

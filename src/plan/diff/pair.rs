@@ -47,7 +47,7 @@ pub(crate) fn kept<'a>(
     topology: &'a Topology,
     live: &'a Observation,
 ) -> Vec<(&'a MemberSpec, &'a LiveMember)> {
-    pair(topology, live).map(|pairing| pairing.kept).unwrap_or_default()
+    pair(topology, live).map_or_default(|pairing| pairing.kept)
 }
 
 /// Pairs entries with live members regardless of their order, or reports every ambiguity.

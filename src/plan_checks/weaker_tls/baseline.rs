@@ -175,7 +175,7 @@ impl<'a> Baseline<'a> {
 /// Returns the file's settings that the member is on record as having, which may make it differ from its peers. An
 /// outage may hide the record, so then all of them count.
 fn applied_settings(plan: &Plan, job: &Job, own: &[&LiveMember]) -> SettingValues {
-    let mut named = job.entry.as_ref().map(settings_of).unwrap_or_default();
+    let mut named = job.entry.as_ref().map_or_default(settings_of);
     if let Some(base) = plan.settings_base().filter(|_| !plan.is_recovery()) {
         named.retain(|key, value| {
             own.iter().any(|member| base.given.get(member.id, key) == Some(value.as_str()))

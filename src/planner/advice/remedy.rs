@@ -245,7 +245,7 @@ fn is_listed(hint: &Hint, finding: &Finding) -> bool {
 
 /// Returns the members that a remedy declares lost by adding `--lost` to the refused command.
 fn lost_members(remedy: &Hint) -> Vec<String> {
-    remedy.command().filter(|added| added.verb.is_none()).map(named_as_lost).unwrap_or_default()
+    remedy.command().filter(|added| added.verb.is_none()).map_or_default(named_as_lost)
 }
 
 fn named_as_lost(command: &HintCommand) -> Vec<String> {

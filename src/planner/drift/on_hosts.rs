@@ -80,7 +80,7 @@ impl HostComparison {
         };
 
         let mut sync = Self { mode, ..Self::default() };
-        let begun = recording.evidence.intent.as_ref().map(Intent::restarts).unwrap_or_default();
+        let begun = recording.evidence.intent.as_ref().map_or_default(Intent::restarts);
         let mut members = Vec::new();
         for site in recording.evidence.hosts.iter().flat_map(|hosts| &hosts.0) {
             let entry = site.entry.as_ref().and_then(|name| topology.member(name));

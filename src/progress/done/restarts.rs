@@ -16,7 +16,7 @@ use crate::plan::{Performer, Plan, Step};
 
 /// How long a finished restart counts as done. An older one is repeated, because by then the same command may have
 /// another purpose, such as loading new certificates.
-const VALID_FOR: Duration = Duration::from_secs(24 * 60 * 60);
+const VALID_FOR: Duration = Duration::from_hours(24);
 
 /// The restarts that a run has requested, and those that it has seen finish.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]

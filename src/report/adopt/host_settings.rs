@@ -21,7 +21,7 @@ impl HostEnv {
     ) -> Self {
         let of_member = |member: &LiveMember| {
             let facts = hosts.of_member(member.id).and_then(|site| site.facts().ok());
-            let mut variables = facts.map(in_effect).unwrap_or_default();
+            let mut variables = facts.map_or_default(in_effect);
             let known =
                 recorded.shared.iter().chain(recorded.own.get(&member.id).into_iter().flatten());
             variables.retain(|(name, _)| known.clone().all(|(other, _)| other != name));

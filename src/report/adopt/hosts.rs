@@ -89,7 +89,7 @@ impl TopologyFileWriter {
         offered: &HostEnv,
     ) {
         let facts = hosts.of_member(member.id).map(|site| site.facts());
-        let own = &facts.and_then(Result::ok).map(needs).unwrap_or_default() - &shared_needs(hosts);
+        let own = &facts.and_then(Result::ok).map_or_default(needs) - &shared_needs(hosts);
         let alias = route.aliases.get(&member.id).map(|alias| ("address", alias.as_str()));
         let listeners = recorded.listeners.get(&member.id).into_iter().flatten();
         let listeners = listeners.map(|(name, urls)| format!("{name}: {}", list(urls)));

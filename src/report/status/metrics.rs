@@ -128,10 +128,7 @@ impl Gauges {
         for certificate in all {
             let labels = [
                 label("kind", certificate.kind),
-                label(
-                    "member_id",
-                    certificate.member_id.map(|id| id.to_string()).unwrap_or_default(),
-                ),
+                label("member_id", certificate.member_id.map_or_default(|id| id.to_string())),
                 label("name", certificate.member.map_or("", |name| name)),
                 label("source", certificate.source.as_str()),
                 label("subject", certificate.subject.as_str()),
@@ -156,5 +153,5 @@ impl Gauges {
 }
 
 fn version(version: Option<Version>) -> String {
-    label("version", version.map(|version| version.to_string()).unwrap_or_default())
+    label("version", version.map_or_default(|version| version.to_string()))
 }

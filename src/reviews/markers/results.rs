@@ -71,7 +71,7 @@ impl PullRequestComment {
 
     /// Returns the positions of the clusters that a job has applied.
     pub(crate) fn applied(&self, job: &str) -> BTreeSet<usize> {
-        self.result_of(job).map(|result| list(&result.marker, "applied")).unwrap_or_default()
+        self.result_of(job).map_or_default(|result| list(&result.marker, "applied"))
     }
 
     /// Returns the stop of each job that has stopped the rollout. `job` and `run` identify the caller, and `job` is
@@ -137,9 +137,9 @@ impl PullRequestComment {
 
         let is_done = |position: &usize| self.results.iter().any(|it| it.has_done(*position));
         let earlier = self.result_of(job);
-        let mut stopped = earlier.map(JobResult::stopped_runs).unwrap_or_default();
+        let mut stopped = earlier.map_or_default(JobResult::stopped_runs);
         stopped.extend(may_resume.then(|| run.to_owned()));
-        let mut held = earlier.map(JobResult::held_runs).unwrap_or_default();
+        let mut held = earlier.map_or_default(JobResult::held_runs);
         held.extend(is_held.then(|| run.to_owned()));
 
         applied.extend((&self.applied(job) - &unchanged).into_iter().filter(is_done));
@@ -147,7 +147,7 @@ impl PullRequestComment {
         let done = &applied | &unchanged;
         used_up.extend(earlier.iter().flat_map(|it| list::<usize>(&it.marker, "used")));
 
-        let mut ends = earlier.map(JobResult::ends).unwrap_or_default();
+        let mut ends = earlier.map_or_default(JobResult::ends);
         ends.extend(ended);
         let ends = joined(ends.iter().map(|(position, time)| format!("{position}:{time}")));
 
@@ -159,7 +159,7 @@ impl PullRequestComment {
         let down = earlier.and_then(|earlier| word(&earlier.marker, "down"));
         let marker = format!(
             "{RESULT}files={job} state={state} run={run} {}stopped={} applied={} unchanged={} used={} stop={stop} {}{}-->",
-            down.map(|down| format!("down={down} ")).unwrap_or_default(),
+            down.map_or_default(|down| format!("down={down} ")),
             joined(&stopped),
             joined(&applied),
             joined(&unchanged - &applied),

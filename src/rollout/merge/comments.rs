@@ -265,7 +265,7 @@ impl ApplyJobRun<'_> {
     /// Returns the files of a pull request whose changes still wait for other jobs.
     fn outside(&self, number: u64) -> BTreeSet<String> {
         let request = self.reviews.requests.get(&number);
-        request.map(|it| waiting_files(it, self.fleet, &self.reviews)).unwrap_or_default()
+        request.map_or_default(|it| waiting_files(it, self.fleet, &self.reviews))
     }
 }
 

@@ -1,6 +1,6 @@
 //! Checks the digest at the end of a backup.
 
-use std::io::{Seek as _, Write as _};
+use std::io::Seek as _;
 
 use super::*;
 

@@ -27,8 +27,7 @@ impl Wal {
     ) -> io::Result<()> {
         let database = new.with_file_name("snap").join("db");
         let has_database = database.exists();
-        let applied =
-            BoltDatabase::open(&database).map(|opened| opened.index()).unwrap_or_default();
+        let applied = BoltDatabase::open(&database).map_or_default(|opened| opened.index());
 
         let (mut copy, mut checksum) = (new_log(new)?, 0);
         let wal = Self::read_records(&segments(dir)?, &mut |kind, data| {

@@ -108,7 +108,7 @@ impl RealLife {
             let _ = fs::remove_file(self.root().join("preview.json"));
             self.etcdplan(&format!("plan {request} -o preview.json"));
             let plan = self.read_plan("preview.json");
-            until = plan.map(|plan| self.until(&plan, flags.until)).unwrap_or_default();
+            until = plan.map_or_default(|plan| self.until(&plan, flags.until));
         }
         self.confirmed_apply(&format!("{request}{until}"), flags.has(Switch::Destroy))
     }
@@ -127,7 +127,7 @@ impl RealLife {
     fn until(&mut self, plan: &Plan, until: Option<usize>) -> String {
         let until = until.filter(|until| *until <= plan.steps.len());
         self.outcome.stops_early = until.is_some();
-        until.map(|until| format!(" --until {until}")).unwrap_or_default()
+        until.map_or_default(|until| format!(" --until {until}"))
     }
 
     fn confirmed_apply(&mut self, arguments: &str, destroys: bool) -> Option<i32> {

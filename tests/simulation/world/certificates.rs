@@ -13,7 +13,7 @@ use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, KeyPair};
 use crate::story::Ca;
 use crate::world::{Host, NETWORK, World};
 
-pub const DAY: Duration = Duration::from_secs(24 * 3600);
+pub const DAY: Duration = Duration::from_hours(24);
 
 /// The default of `tls.lifetime`.
 pub const LIFETIME: Duration = DAY.saturating_mul(365);

@@ -22,8 +22,8 @@ use crate::world::{Data, Host, Lock, Power, Process, SECOND, World, host_number}
 
 use calls::not_yet;
 
-/// When a life begins, in seconds since 1970.
-pub(super) const EPOCH: Duration = Duration::from_secs(1_800_000_000);
+/// When a life begins, counted from 1970.
+pub(super) const EPOCH: Duration = Duration::from_hours(500_000);
 
 /// How long the client waits for an answer.
 const PATIENCE: Duration = Duration::from_secs(3);

@@ -457,8 +457,7 @@ impl HostOperations for Machines {
 
     fn originals(&self, start: &Job) -> StartOriginals {
         self.settings_on(&start.place().host)
-            .map(|host| host.originals_for(&start.managed))
-            .unwrap_or_default()
+            .map_or_default(|host| host.originals_for(&start.managed))
     }
 
     async fn forget_obsolete_originals(&self, job: &Job) -> Result<(), Finding> {

@@ -136,7 +136,7 @@ pub(crate) async fn settings(
 
     let settings = settings
         .filter(|settings| settings.cluster == observation.cluster_id && !has_new_log(observation));
-    let mut record = settings.map(SettingsRecord::from).unwrap_or_default();
+    let mut record = settings.map_or_default(SettingsRecord::from);
     record.cluster_name = serde_json::from_slice::<NamePart>(value).ok().map(|part| part.name);
     record.lacks_listed_defaults =
         !serde_json::from_slice::<ListsPart>(value).is_ok_and(|part| part.has_listed_defaults);
@@ -196,8 +196,8 @@ fn noted_starts(etcd: &impl Etcd, observation: &Observation) -> SettingsRecord {
     let given = deferred.last_value(STARTS).and_then(|text| json::read(text).ok());
     let originals = deferred.last_value(START_ORIGINALS).and_then(|text| json::read(text).ok());
     SettingsRecord {
-        given: given.map(GivenSettings::redacted).unwrap_or_default(),
-        originals: originals.map(RecordedOriginals::redacted).unwrap_or_default(),
+        given: given.map_or_default(GivenSettings::redacted),
+        originals: originals.map_or_default(RecordedOriginals::redacted),
         ..SettingsRecord::default()
     }
 }

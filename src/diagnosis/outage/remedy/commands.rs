@@ -186,7 +186,7 @@ impl RemedyPlanner<'_> {
             .filter(|it| self.outage.file.exists && it.site.entry.is_some());
         places.filter(|place| place.member.is_none() && place.probed.is_none()).map(|place| {
             HintTask::PowerOn
-                .say(format!("power the host of {} on, because the file lets it join", place.name))
+                .say(format!("power on the host of {}, because the file lets it join", place.name))
                 .about([&place.name])
         })
     }
@@ -314,7 +314,11 @@ impl RemedyPlanner<'_> {
         if !off.is_empty() {
             finding.help.push(
                 HintTask::PowerOn
-                    .say(format!("power the host of {} on, if you can", listed(&off)))
+                    .say(format!(
+                        "power on the {} of {}, if you can",
+                        if off.len() == 1 { "host" } else { "hosts" },
+                        listed(&off)
+                    ))
                     .about(&off),
             );
         }

@@ -191,10 +191,7 @@ impl SshMaster {
             .args(["master", "sh"]);
 
         let mut on_line = |pipe, line| lines.extend((pipe == Pipe::Out).then_some(line));
-        subprocess::run(&mut ssh, script, limit, &mut on_line)
-            .await
-            .map(|_| lines)
-            .unwrap_or_default()
+        subprocess::run(&mut ssh, script, limit, &mut on_line).await.map_or_default(|_| lines)
     }
 
     async fn request(

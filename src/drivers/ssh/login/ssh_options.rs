@@ -49,9 +49,7 @@ impl SshHostConfig {
         let mut ssh = Command::new("ssh");
         ssh.args(arguments).args(["-G", "--", host]).stdin(Stdio::null()).kill_on_drop(true);
         let output = without_password(&mut ssh).output().await;
-        Self::parse(&String::from_utf8_lossy(
-            &output.map(|output| output.stdout).unwrap_or_default(),
-        ))
+        Self::parse(&String::from_utf8_lossy(&output.map_or_default(|output| output.stdout)))
     }
 
     pub(super) fn parse(text: &str) -> Self {

@@ -43,10 +43,7 @@ impl HostInventory<'_> {
     ) -> BTreeMap<String, ChangedFile> {
         let pid = facts.process.as_ref().map(|own| own.pid);
         let process = self.processes.iter().find(|process| Some(process.pid) == pid);
-        process
-            .and_then(|it| it.began)
-            .map(|began| changed_since(began, answer))
-            .unwrap_or_default()
+        process.and_then(|it| it.began).map_or_default(|began| changed_since(began, answer))
     }
 
     /// Whether the member's next start would be that of its running process again: the same program, with the same

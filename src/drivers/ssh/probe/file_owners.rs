@@ -99,8 +99,7 @@ impl HostInventory<'_> {
 
         for other in self.installations.iter().filter(|it| it.is_for_etcd() && !is_own(it)) {
             let supervisor = other.supervisor();
-            let values =
-                other.settings().map(etcd_config::StoredSettings::values).unwrap_or_default();
+            let values = other.settings().map_or_default(etcd_config::StoredSettings::values);
             let mut paths: Vec<_> = files(&values, &supervisor).map(|(_, path)| path).collect();
             paths.extend(supervisor.plain_unit().and_then(|unit| unit.program.clone()));
             if let Installation::Unit { service: Some(service), .. } = other {

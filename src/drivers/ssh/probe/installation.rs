@@ -271,9 +271,8 @@ impl Installation {
                     container: container.as_ref().map(|container| container.facts.clone().into()),
                     user: user.unwrap_or("root").to_owned(),
                     working_directory: service
-                        .map(|service| service.working_directory.clone())
-                        .unwrap_or_default(),
-                    sandbox: service.map(|service| service.sandbox.clone()).unwrap_or_default(),
+                        .map_or_default(|service| service.working_directory.clone()),
+                    sandbox: service.map_or_default(|service| service.sandbox.clone()),
                     program: etcd.map(|etcd| etcd.program.clone()),
                     lacks_program: *lacks_program,
                     owns_data: false,

@@ -52,8 +52,7 @@ impl ProbeSession<'_> {
         own: Option<&Installation>,
         concern: LastStartRelevance,
     ) -> Result<LastStart, Finding> {
-        let stored =
-            own.and_then(Installation::settings).map(StoredSettings::values).unwrap_or_default();
+        let stored = own.and_then(Installation::settings).map_or_default(StoredSettings::values);
         let secrets = stored.into_iter().filter(|(key, value)| is_secret(key.as_str(), value));
         let secrets: Vec<_> = secrets.map(|(_, value)| value).collect();
 
@@ -170,8 +169,7 @@ impl ProbeSession<'_> {
             _ => None,
         };
         let zone = answers.to(&LastStartQuestion::Time).get("zone").unwrap_or("Z");
-        let mut callers =
-            runs_at.map(|now| RejectedCallers::read(&sources, now, zone)).unwrap_or_default();
+        let mut callers = runs_at.map_or_default(|now| RejectedCallers::read(&sources, now, zone));
         if !callers.foreign.is_empty() {
             let listeners = urls(
                 &facts.settings().unwrap_or_default(),
@@ -225,8 +223,7 @@ impl ProbeSession<'_> {
             previous_error: None,
             callers,
             failed_handshakes: runs_at
-                .map(|now| FailedHandshakes::read(&sources, now, zone))
-                .unwrap_or_default(),
+                .map_or_default(|now| FailedHandshakes::read(&sources, now, zone)),
             is_database_damaged: is_damaged(answers.to(&LastStartQuestion::Database)),
             open_files: (number(process, "files").zip(number(process, "limit")))
                 .map(|(open, limit)| OpenFiles { open, limit }),

@@ -48,7 +48,7 @@ impl ProbedHost<'_> {
     ) -> Option<OriginalsWrite> {
         let current = stored_values(self.found.installation.as_ref());
         let mut next = current.clone();
-        let given = start.entry.as_ref().map(variables).unwrap_or_default();
+        let given = start.entry.as_ref().map_or_default(variables);
         next.extend(given.clone());
         for change in changes.iter().filter(|change| !given.contains_key(&change.key)) {
             next.insert(change.key.clone(), change.to.clone().unwrap_or_default());
@@ -101,7 +101,7 @@ impl ProbedHost<'_> {
 /// Returns an installation's stored settings, including secrets. Empty for a template that is not on the host yet.
 pub(super) fn stored_values(own: Option<&Installation>) -> SettingValues {
     let stored = own.filter(|own| !own.is_absent()).and_then(Installation::settings);
-    stored.map(StoredSettings::values).unwrap_or_default()
+    stored.map_or_default(StoredSettings::values)
 }
 
 /// Returns the name of the originals file. It is named after the unit, manifest or container, because settings belong

@@ -144,8 +144,7 @@ impl ProbedHost<'_> {
                 .map(drop);
         }
 
-        let pid =
-            self.facts.process.as_ref().map(|process| process.pid.to_string()).unwrap_or_default();
+        let pid = self.facts.process.as_ref().map_or_default(|process| process.pid.to_string());
         self.ask(question("unpack", [folder, image, &pid, &self.facts.data.path])).await.map(drop)
     }
 

@@ -145,7 +145,7 @@ impl ProbeTarget {
             Job { live: if arrives { None } else { member }, ..Job::at_home(entry) }
         } else {
             let at = DataLocation { host: self.host.clone(), ..DataLocation::default() };
-            let name = self.member.as_ref().map(ToString::to_string).unwrap_or_default();
+            let name = self.member.as_ref().map_or_default(ToString::to_string);
             Job { live: self.member.clone(), ..Job::start(name.into(), at) }
         };
         Job { cluster: Some(live.cluster_id), ..job }

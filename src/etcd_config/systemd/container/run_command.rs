@@ -97,7 +97,7 @@ impl RunCommand {
         }
 
         for RunOption { name, value, .. } in &self.options {
-            let value = value.as_ref().map(TracedText::text).unwrap_or_default();
+            let value = value.as_ref().map_or_default(TracedText::text);
             if let Some(effect) = option_names::unknown_effect(name, &value) {
                 return Err(format!("`--{name}` {effect}"));
             }

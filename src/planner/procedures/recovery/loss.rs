@@ -29,7 +29,7 @@ fn comparison(remains: &RecoveryEvidence) -> Vec<String> {
         return vec![unknown("nothing shows the backup's revision")];
     };
 
-    let taken = taken_at.map(|time| format!(", taken at {}", date(time))).unwrap_or_default();
+    let taken = taken_at.map_or_default(|time| format!(", taken at {}", date(time)));
     let mut lines = vec![format!("the backup: {}{taken}", contents(revision, keys))];
     let Some(revision) = remains.revision else {
         lines.push(unknown("nothing shows the cluster's revision"));

@@ -220,7 +220,7 @@ pub(super) fn forget_other_clusters(topology: &Topology, survey: &mut Survey) ->
 fn list(survey: &Survey) -> Observation {
     let rank = |disk: &&Disk| (survey.is_complete(&disk.log), disk.log.end());
     let farthest = survey.disks().max_by_key(rank);
-    let in_force = farthest.map(Disk::current_list).unwrap_or_default();
+    let in_force = farthest.map_or_default(Disk::current_list);
     match (&survey.live, &survey.backup) {
         (Some(live), _) if in_force.is_empty() => live.clone(),
         (None, Some(backup)) if in_force.is_empty() => {
@@ -314,7 +314,7 @@ impl<'a> RosterEntry<'a> {
             None if self.live.is_some_and(LiveMember::is_heard_of) => Health::Unknown,
             Some(DiskState::PutAside) => Health::Wiped,
             None if self.is_seen() || self.is_lost => Health::Wiped,
-            None => self.live.map(|live| live.health).unwrap_or_default(),
+            None => self.live.map_or_default(|live| live.health),
         }
     }
 

@@ -70,7 +70,7 @@ mod tests {
         let request = PlanRequest { task: PlanTask::Recover { in_place }, ..<_>::default() };
         let plan = make(&topology.into(), seen, &request);
         let found = plan.findings.iter().find(|it| ["E0596", "W0489"].contains(&&*it.code));
-        (plan.applyable, found.map(ToString::to_string).unwrap_or_default())
+        (plan.applyable, found.map_or_default(ToString::to_string))
     }
 
     #[test]

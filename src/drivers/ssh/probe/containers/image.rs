@@ -73,10 +73,7 @@ impl MemberContainers {
         facts: &HostFacts,
         flags: Vec<String>,
     ) -> String {
-        let pid = self
-            .process_of(image, facts)
-            .map(|process| process.pid.to_string())
-            .unwrap_or_default();
+        let pid = self.process_of(image, facts).map_or_default(|process| process.pid.to_string());
         let first = [self.spec.engine.to_string(), image.id.clone(), image.program.clone(), pid];
         question("version_in_image", first.into_iter().chain(flags))
     }
