@@ -64,7 +64,10 @@ class Story(unittest.TestCase):
     def delete_examples(self) -> None:
         """For the stories that plan every cluster."""
         for name in "dev/eu", "staging/eu", "prod/eu", "prod/us":
-            (self.folder / f"clusters/{name}.yaml").unlink()
+            file = self.folder / f"clusters/{name}.yaml"
+            file.unlink()
+            # The order file lists the directory, so it must stay.
+            file.with_name(".gitkeep").touch()
 
     def give_production_its_own_job(self, earlier: str) -> None:
         workflow = self.workflows / "apply.yml"
