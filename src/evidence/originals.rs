@@ -10,9 +10,12 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::base::json;
+use crate::base::url::Urls;
 use crate::etcd_config::{SettingName, SettingValues};
+use crate::evidence::closed_listeners::is_left_out;
 use crate::evidence::recorded_secrets::without_digest;
 use crate::evidence::secret_values::{self, OTHER, WITHHELD};
+use crate::evidence::settings_record::is_listener;
 
 /// The folder in which the `ssh` driver saves the originals.
 pub(crate) const ORIGINALS_FOLDER: &str = "/var/lib/etcdplan/originals";
@@ -289,10 +292,16 @@ impl HostSettings {
         }
 
         // As in `value_to_restore`, the record is not trusted to supply a value of its own.
-        let is_harmless = |value: &&String| {
-            value.is_empty() || (*value == named && named != WITHHELD) || self.trusts_record(value)
+        let is_harmless = |value: &str| {
+            value.is_empty() || (value == named && named != WITHHELD) || self.trusts_record(value)
         };
-        recorded.filter(is_harmless).or(self.current.get(key)).cloned().unwrap_or_default()
+        match (recorded, self.current.get(key)) {
+            (Some(recorded), _) if is_harmless(recorded) => recorded.clone(),
+            (Some(recorded), Some(current)) if is_listener(key) => {
+                without_later_listeners(current, recorded)
+            }
+            (_, current) => current.cloned().unwrap_or_default(),
+        }
     }
 
     /// Returns the original of each setting that the file names, for a start to save.
@@ -309,6 +318,16 @@ pub(crate) fn is_placeholder(value: &str) -> bool {
     without_digest(value) == WITHHELD || value == OTHER
 }
 
+/// Returns a host's `current` listeners without those that someone has opened since the `recorded` list. They are
+/// drift, so a revert must not reopen them.
+fn without_later_listeners(current: &str, recorded: &str) -> String {
+    let (open, recorded) = (Urls::from_setting(current), Urls::from_setting(recorded));
+    if !recorded.iter().all(|url| open.contains(url)) {
+        return current.to_owned();
+    }
+    open.iter().filter(|url| !is_left_out(&recorded, url)).cloned().collect::<Urls>().to_string()
+}
+
 fn has_value(values: &SettingValues, key: &SettingName, value: &str) -> bool {
     key.is_same(values.get(key).map(String::as_str), Some(value))
 }
@@ -317,5 +336,29 @@ fn has_value(values: &SettingValues, key: &SettingName, value: &str) -> bool {
 impl fmt::Debug for OriginalsFile {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_list().entries(self.0.keys()).finish()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_listener_that_was_opened_after_the_file_listed_the_others_is_no_original() {
+        let (own, local, later) =
+            ("http://10.0.0.1:2379", "http://127.0.0.1:2379", "http://10.0.0.1:32379");
+        let (key, current) = (SettingName::LISTEN_CLIENT_URLS, format!("{own},{local},{later}"));
+        let host = HostSettings {
+            current: [(key.clone(), current.clone())].into(),
+            ..HostSettings::default()
+        };
+        let original = |recorded: Option<&str>| {
+            host.original(&key, recorded.map(str::to_owned).as_ref(), &format!("{own},{later}"))
+        };
+
+        assert_eq!(original(Some(own)), format!("{own},{local}"));
+        assert_eq!(original(None), current);
+        // The record cannot supply a listener that the host lacks.
+        assert_eq!(original(Some("http://0.0.0.0:2379")), current);
     }
 }
