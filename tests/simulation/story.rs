@@ -19,9 +19,9 @@ use strum::{Display, EnumIter, EnumString};
 /// The minor versions of etcd 3 that a life uses.
 pub const MINORS: std::ops::RangeInclusive<u16> = 5..=7;
 
-/// The release of a minor version.
+/// The release of a minor version. Lives on real servers need the one that `tests/servers/get --all` has.
 pub fn release(minor: u16) -> Version {
-    Version::new(3, minor, [30, 16, 3][usize::from(minor - 5)])
+    Version::new(3, minor, [30, 18, 5][usize::from(minor - 5)])
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
