@@ -8,27 +8,10 @@ etcdplan and etcd must be on the PATH. ACTION names another folder with the scri
 
 import os
 import sys
-import tempfile
 from collections import Counter
-from multiprocessing import Pool
-from pathlib import Path
+from concurrent.futures import ProcessPoolExecutor
 
-from sequence import Sequence
-
-
-def play(seed: int) -> Counter[str] | None:
-    """Returns what has happened in a sequence that has passed."""
-    with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as folder:
-        sequence = Sequence(seed, Path(folder))
-        try:
-            sequence.play()
-        except AssertionError as error:
-            print(sequence.last_log, *sequence.story, f"Seed {seed} has failed: {error}\n", sep="\n", flush=True)
-            return None
-        finally:
-            for cluster in sequence.clusters.values():
-                cluster.kill()
-        return sequence.seen
+from sequence import play
 
 
 def main() -> int:
@@ -38,8 +21,8 @@ def main() -> int:
         print(__doc__, file=sys.stderr)
         return 64
     # A sequence mostly waits for members that join.
-    with Pool(4 * (os.cpu_count() or 1)) as pool:
-        passed = [seen for seen in pool.imap_unordered(play, seeds) if seen is not None]
+    with ProcessPoolExecutor(4 * (os.cpu_count() or 1)) as pool:
+        passed = [seen for seen in pool.map(play, seeds) if seen is not None]
     for kind, count in sorted(sum(passed, Counter[str]()).items()):
         print(f"{count:6} {kind}")
     print(f"{len(passed)} of {len(seeds)} sequences have kept the invariants.")

@@ -2,6 +2,7 @@
 
 import json
 import subprocess
+import tempfile
 from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass, field
@@ -327,3 +328,18 @@ class Sequence:
 
         is_green, self.last_log = self.runners["apply"].apply(job, run.merge, answer, run.resume_id)
         return is_green
+
+
+def play(seed: int) -> Counter[str] | None:
+    """Returns what has happened in a sequence that has passed."""
+    with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as folder:
+        sequence = Sequence(seed, Path(folder))
+        try:
+            sequence.play()
+        except AssertionError as error:
+            print(sequence.last_log, *sequence.story, f"Seed {seed} has failed: {error}\n", sep="\n", flush=True)
+            return None
+        finally:
+            for cluster in sequence.clusters.values():
+                cluster.kill()
+        return sequence.seen
