@@ -140,8 +140,8 @@ class Runner:
 
 def serve(server: socket.socket, process: subprocess.Popen[bytes], answer: Answer) -> None:
     """Answers calls until the process has ended."""
-    with open(os.pidfd_open(process.pid), "rb") as ended:
-        while ended.fileno() not in select.select([server.fileno(), ended.fileno()], [], [])[0]:
+    while process.poll() is None:
+        if select.select([server], [], [], 0.02)[0]:
             with server.accept()[0] as connection:
                 received = b""
                 while not received.endswith(b"\0END\0"):
