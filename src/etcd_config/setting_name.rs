@@ -87,6 +87,11 @@ impl SettingName {
         }
     }
 
+    /// Whether this is the setting of `listenPeerURLs` or `listenClientURLs`.
+    pub(crate) fn is_listener(&self) -> bool {
+        *self == Self::LISTEN_PEER_URLS || *self == Self::LISTEN_CLIENT_URLS
+    }
+
     /// Whether Go reads this value as `true`.
     pub(crate) fn is_true(value: &str) -> bool {
         flag_types::boolean(value) == Some(true)

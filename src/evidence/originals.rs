@@ -15,7 +15,6 @@ use crate::etcd_config::{SettingName, SettingValues};
 use crate::evidence::closed_listeners::is_left_out;
 use crate::evidence::recorded_secrets::without_digest;
 use crate::evidence::secret_values::{self, OTHER, WITHHELD};
-use crate::evidence::settings_record::is_listener;
 
 /// The folder in which the `ssh` driver saves the originals.
 pub(crate) const ORIGINALS_FOLDER: &str = "/var/lib/etcdplan/originals";
@@ -297,7 +296,7 @@ impl HostSettings {
         };
         match (recorded, self.current.get(key)) {
             (Some(recorded), _) if is_harmless(recorded) => recorded.clone(),
-            (Some(recorded), Some(current)) if is_listener(key) => {
+            (Some(recorded), Some(current)) if key.is_listener() => {
                 without_later_listeners(current, recorded)
             }
             (_, current) => current.cloned().unwrap_or_default(),

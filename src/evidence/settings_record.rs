@@ -100,7 +100,7 @@ impl SettingState {
     pub(crate) fn is_dropped(&self, key: &SettingName, entry: &MemberSpec) -> bool {
         let needs_revert =
             self.given.may_be_set() || (self.given != GivenValue::Never && self.original.is_some());
-        needs_revert && !is_named(entry, key) && (may_be_removed(key) || is_listener(key))
+        needs_revert && !is_named(entry, key) && (may_be_removed(key) || key.is_listener())
     }
 }
 
@@ -329,12 +329,7 @@ impl SettingsBase {
 /// Whether an entry gives a setting a value.
 pub(crate) fn is_named(entry: &MemberSpec, key: &SettingName) -> bool {
     entry.host.env.contains_key(key.as_str())
-        || (is_listener(key) && entry.own_listeners().any(|(name, _)| name == key.as_str()))
-}
-
-/// Whether a setting is that of `listenPeerURLs` or `listenClientURLs`.
-pub(crate) fn is_listener(key: &SettingName) -> bool {
-    *key == SettingName::LISTEN_PEER_URLS || *key == SettingName::LISTEN_CLIENT_URLS
+        || (key.is_listener() && entry.own_listeners().any(|(name, _)| name == key.as_str()))
 }
 
 #[cfg(test)]

@@ -26,7 +26,7 @@ use crate::evidence::hosts::{
 };
 use crate::evidence::originals::StartOriginals;
 use crate::evidence::secret_values;
-use crate::evidence::settings_record::{SettingsBase, is_listener};
+use crate::evidence::settings_record::SettingsBase;
 use crate::plan::diff::pair::kept;
 use crate::plan::job::Job;
 use crate::topology::Topology;
@@ -86,7 +86,7 @@ impl StartSettings {
         let inherited = match model {
             Some(model) => {
                 let of_model = leftover_overrides::originals(job, model.facts);
-                let dropped = of_model.keys().filter(|key| !is_listener(key));
+                let dropped = of_model.keys().filter(|key| !key.is_listener());
                 let dropped = dropped.chain(&job.managed.dropped);
                 model.reverting(dropped, &SettingValues::new()).inherited(facts)
             }

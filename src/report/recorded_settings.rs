@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::base::text::{Text, listed};
 use crate::evidence::given_settings::ChangedSetting;
 use crate::evidence::originals::WhyLeftAlone;
-use crate::evidence::settings_record::{SettingsBase, is_listener};
+use crate::evidence::settings_record::SettingsBase;
 use crate::plan::start_settings::keeps_originals;
 use crate::plan::{Plan, Step};
 use crate::report::{Row, Sign, code};
@@ -128,7 +128,7 @@ fn left_alone(plan: &Plan, base: &SettingsBase) -> Vec<String> {
 
     let mut groups = BTreeMap::<_, Vec<_>>::new();
     for ((key, why), members) in members {
-        groups.entry((why, members, is_listener(key))).or_default().push(code(key));
+        groups.entry((why, members, key.is_listener())).or_default().push(code(key));
     }
 
     // A local process gets only the file's settings at each start.

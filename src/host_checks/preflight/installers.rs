@@ -8,7 +8,6 @@ use crate::base::finding::{Code, Finding};
 use crate::base::url::{Url, Urls};
 use crate::etcd_config::SettingName;
 use crate::evidence::hosts::{HostFacts, MemberChanges, MemberSite};
-use crate::evidence::settings_record::is_listener;
 use crate::host_checks::kubespray;
 use crate::host_checks::preflight::PreflightChecker;
 use crate::plan::Plan;
@@ -99,7 +98,7 @@ impl PreflightChecker<'_> {
                 let name = change.key.as_str();
                 let asked = self.plan.topology.member(member).and_then(|it| it.host.env.get(name));
                 let is_dropped = self.jobs.iter().any(|job| job.managed.dropped.contains(name));
-                if asked.is_none() && (!is_dropped || is_listener(&change.key)) {
+                if asked.is_none() && (!is_dropped || change.key.is_listener()) {
                     continue;
                 }
 

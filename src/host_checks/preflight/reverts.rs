@@ -5,7 +5,6 @@ use crate::base::help::{Hint, HintFlag, HintSubcommand, HintTask};
 use crate::cluster::member::MemberId;
 use crate::evidence::hosts::MemberSites;
 use crate::evidence::originals::{HostSettings, WhyLeftAlone};
-use crate::evidence::settings_record::is_listener;
 use crate::plan::Plan;
 use crate::plan::start_settings::keeps_originals;
 
@@ -28,7 +27,7 @@ pub(crate) fn check_hosts(plan: &Plan, sites: &MemberSites) -> Option<Finding> {
         for key in &base.dropped(id, entry) {
             let planned = base.originals.get(id, key);
             match host.value_to_restore(key, planned, base.given.get(id, key)) {
-                _ if is_listener(key) && planned.is_none() => {}
+                _ if key.is_listener() && planned.is_none() => {}
                 Ok(original) if key.is_same(Some(original), planned) => {}
                 Ok(_) => differences
                     .push(format!("{name}: the host has a different original of `{key}`")),

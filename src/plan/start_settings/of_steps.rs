@@ -10,7 +10,7 @@ use crate::evidence::given_settings::{
 use crate::evidence::hosts::{HostFacts, MemberDrift};
 use crate::evidence::originals::ManagedSettings;
 use crate::evidence::secret_values::WITHHELD;
-use crate::evidence::settings_record::{SettingsBase, SettingsRecord, is_listener, is_named};
+use crate::evidence::settings_record::{SettingsBase, SettingsRecord, is_named};
 use crate::plan::start_settings::whole_lists;
 use crate::plan::{Plan, Step};
 use crate::topology::{MemberSpec, identity};
@@ -153,7 +153,7 @@ impl Plan {
 
         let mut originals = self.restored_settings(step);
         originals.extend(self.peers_to_copy(step).flat_map(|peer| self.restored_settings(peer)));
-        originals.retain(|key, _| !is_named(entry, key) && !is_listener(key));
+        originals.retain(|key, _| !is_named(entry, key) && !key.is_listener());
         originals
     }
 

@@ -13,9 +13,7 @@ use crate::evidence::hosts::covers;
 use crate::evidence::originals::{HostSettings, WhyLeftAlone, is_placeholder};
 use crate::evidence::recorded_secrets::without_digest;
 use crate::evidence::secret_values::OTHER;
-use crate::evidence::settings_record::{
-    GivenValue, SettingState, SettingsBase, is_listener, is_named,
-};
+use crate::evidence::settings_record::{GivenValue, SettingState, SettingsBase, is_named};
 use crate::plan::start_settings::{urls, whole_lists};
 use crate::topology::{MemberSpec, SettingsPolicy, Topology, TopologyFile};
 
@@ -112,7 +110,7 @@ impl SettingsEvidence<'_> {
         let (original, is_dropped) = (saved.value.as_str(), !is_named(self.entry, key));
         let is_restored = is_dropped && self.may_restore(key, original);
 
-        if is_listener(key) && !is_restored && setting.given == GivenValue::Never {
+        if key.is_listener() && !is_restored && setting.given == GivenValue::Never {
             // The file has listed the URLs that the original lacks, so a start closes those that it has dropped.
             let added = added_urls(&urls(&host.current, key), original);
             if !added.is_empty() {
@@ -215,12 +213,12 @@ impl SettingsEvidence<'_> {
         } else if setting.is_dropped(key, self.entry) {
             // A removal stays on record, because a host that the member moves to may still have the setting.
             let is_removed = setting.original.take().is_none_or(|original| original.is_empty());
-            setting.given = if is_removed && !is_listener(key) {
+            setting.given = if is_removed && !key.is_listener() {
                 GivenValue::Known(String::new())
             } else {
                 GivenValue::Never
             };
-        } else if is_listener(key) {
+        } else if key.is_listener() {
             setting.given = GivenValue::Never;
         }
         setting
@@ -231,7 +229,7 @@ impl SettingsEvidence<'_> {
     /// Listen URLs may only if the file omits their field, and the original ones still serve the member's URLs.
     /// Otherwise the URLs that the file has dropped are closed.
     fn may_restore(&self, key: &SettingName, original: &str) -> bool {
-        if !is_listener(key) {
+        if !key.is_listener() {
             return true;
         }
 
