@@ -1,5 +1,7 @@
 """A stopped rollout stays stopped, and only evidence releases the next cluster."""
 
+import shutil
+
 import os
 from unittest import mock
 
@@ -100,7 +102,7 @@ class Stops(Story):
         append(production.file, "# A remark.\n")
         self.github.apply(self.repository.merge(self.reviewed())).fails("**Stopped at** `clusters/staging/eu.yaml`")
         self.assertEqual(production.members(), [0])
-        staging.file.unlink()
+        shutil.rmtree(staging.file.parent)
         self.github.apply(self.repository.push()).passes()
         self.assertEqual(production.members(), [0, 5])
 
