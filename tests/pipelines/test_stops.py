@@ -1,8 +1,7 @@
 """A stopped rollout stays stopped, and only evidence releases the next cluster."""
 
-import shutil
-
 import os
+import shutil
 from unittest import mock
 
 from cluster import PASSWORDS, Cluster
