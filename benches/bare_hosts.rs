@@ -33,7 +33,7 @@ fn main() {
     if env::var_os("ETCDPLAN_BENCH_INSIDE").is_some() {
         measure();
     } else {
-        let bed = Bed::boot("bare_hosts", "debian");
+        let bed = Bed::boot(concat!(env!("CARGO_TARGET_TMPDIR"), "/bare_hosts"), "debian");
         assert!(bed.enter().env("ETCDPLAN_BENCH_INSIDE", "network").status().unwrap().success());
     }
 }

@@ -49,7 +49,7 @@ fn main() {
         Ok("network") => at_each_distance(),
         Ok(_) => measure(),
         Err(_) => {
-            let bed = Bed::boot("everyday", "debian");
+            let bed = Bed::boot(concat!(env!("CARGO_TARGET_TMPDIR"), "/everyday"), "debian");
             assert!(
                 bed.enter().env("ETCDPLAN_BENCH_INSIDE", "network").status().unwrap().success()
             );

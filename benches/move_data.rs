@@ -47,7 +47,7 @@ fn main() {
     if env::var_os("ETCDPLAN_BENCH_INSIDE").is_some() {
         return measure();
     }
-    let bed = Bed::boot("move-data", "debian");
+    let bed = Bed::boot(concat!(env!("CARGO_TARGET_TMPDIR"), "/move-data"), "debian");
     assert!(bed.enter().env("ETCDPLAN_BENCH_INSIDE", "1").status().unwrap().success());
 }
 

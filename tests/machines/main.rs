@@ -408,8 +408,9 @@ fn has_micromamba() -> bool {
 
 /// Runs a trial on a bed of its own. The output goes to a log beside the bed's folder.
 fn run(name: &str, layout: &Layout, shows_output: bool) -> Result<(), Failed> {
-    let (began, folder) = (Instant::now(), name.replace("::", "."));
-    let log = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("{folder}.log"));
+    let began = Instant::now();
+    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name.replace("::", "."));
+    let log = folder.with_added_extension("log");
     let file = File::create(&log)?;
     if name.starts_with("ansible::") {
         ansible::install();

@@ -28,14 +28,14 @@ pub struct Bed {
 }
 
 impl Bed {
-    /// Boots five hosts in a folder of this name. The first three form a cluster.
-    pub fn boot(name: &str, layout: &str) -> Self {
-        Self::boot_with(name, layout, None)
+    /// Boots five hosts in `folder`. The first three form a cluster.
+    pub fn boot(folder: impl AsRef<Path>, layout: &str) -> Self {
+        Self::boot_with(folder, layout, None)
     }
 
-    /// The same with the etcd in this folder.
-    pub fn boot_with(name: &str, layout: &str, etcd: Option<&Path>) -> Self {
-        let bed = Self { folder: scratch_folder().join(name) };
+    /// The same with the etcd in the folder `etcd`.
+    pub fn boot_with(folder: impl AsRef<Path>, layout: &str, etcd: Option<&Path>) -> Self {
+        let bed = Self { folder: folder.as_ref().to_owned() };
         let etcd = etcd.map(|folder| ("ETCDPLAN_TEST_ETCD", folder));
         succeed(script("layout", &bed.folder).args(["up", layout]).envs(etcd));
         bed
@@ -62,11 +62,6 @@ impl Drop for Bed {
             succeed(script("hosts", &self.folder).arg("down"));
         }
     }
-}
-
-/// `CARGO_TARGET_TMPDIR`, which cargo gives only to the test program itself: `target/debug/deps/PROGRAM`.
-fn scratch_folder() -> PathBuf {
-    env::current_exe().unwrap().ancestors().nth(3).unwrap().join("tmp")
 }
 
 /// The address of a host.
