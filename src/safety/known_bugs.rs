@@ -36,9 +36,11 @@ const LOSES_WRITES: Range<Version> = v(5, 0)..v(5, 3);
 /// The releases that acknowledge a write before it is on disk if there is only one voter.
 const LOSES_WRITES_ALONE: &[Range<Version>] = &[v(4, 0)..v(4, 21), v(5, 0)..v(5, 5)];
 
-/// The first releases in which a received snapshot survives a crash of the host (etcd issue 22340). A bug that needs
-/// such a crash raises the advised release, but is not worth a warning.
-const HOST_CRASH_FIXES: [Version; 3] = [v(5, 35), v(6, 15), v(7, 2)];
+/// The first releases in which a received snapshot and a defragmented database survive a crash of the host (etcd issues
+/// 22340 and 22998). A bug that needs such a crash raises the advised release, but is not worth a warning.
+///
+/// These releases also have the RBAC fix for an empty `range_end` (etcd pull request 23013).
+const HOST_CRASH_FIXES: [Version; 3] = [v(5, 37), v(6, 18), v(7, 5)];
 
 /// The last release of 3.4. It includes the RBAC fix of 3.4.44 (etcd pull request 21688).
 const LAST_OF_3_4: Version = v(4, 45);
@@ -57,10 +59,10 @@ impl BugTrigger {
 
 /// The bugs that etcdplan warns of.
 ///
-/// Omits bugs that a rule or the run already prevents: etcd issues 9173, 15096 and 21694, and 3.4 and 3.5 dropping a
-/// change right after another (14040, 15528). Also omits one that no observation can detect: if a member changes its
-/// peer URL and is removed, and a new member gets the original URL, then 3.6 cannot restart until its next snapshot
-/// (`failed to nodeToMember`). And it omits issue 18667, which no release before 3.7 fixes.
+/// Omits bugs that a rule or the run already prevents: etcd issues 9173, 15096, 21694, 22633 and 22646, and 3.4 and 3.5
+/// dropping a change right after another (14040, 15528). Also omits one that no observation can detect: if a member
+/// changes its peer URL and is removed, and a new member gets the original URL, then 3.6 cannot restart until its next
+/// snapshot (`failed to nodeToMember`). And it omits issue 18667, which no release before 3.7 fixes.
 #[expect(
     clippy::redundant_closure_for_method_calls,
     reason = "a method fits only one lifetime of `RuleContext`"
@@ -290,10 +292,10 @@ mod tests {
                 "upgrade to {to} or later, by setting `cluster.version` in the file: `etcdplan plan -f FILE`"
             )
         };
-        assert_eq!(found(v(5, 2)), Some((Severity::Error, upgrade("3.5.35"))));
-        assert_eq!(found(v(5, 3)), Some((Severity::Warning, upgrade("3.5.35"))));
+        assert_eq!(found(v(5, 2)), Some((Severity::Error, upgrade("3.5.37"))));
+        assert_eq!(found(v(5, 3)), Some((Severity::Warning, upgrade("3.5.37"))));
         assert_eq!(found(v(4, 19)), Some((Severity::Warning, upgrade("3.4.45"))));
-        assert_eq!(found(v(6, 8)), Some((Severity::Warning, upgrade("3.6.15"))));
+        assert_eq!(found(v(6, 8)), Some((Severity::Warning, upgrade("3.6.18"))));
         assert_eq!([v(4, 43), v(5, 29), v(6, 10)].map(found), [None, None, None]);
 
         let is_urgent_alone =

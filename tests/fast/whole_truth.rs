@@ -72,7 +72,7 @@ fn the_version_that_will_run_is_judged() {
         of_next.map_or_default(ToString::to_string)
     };
     let back = bugs("3.5.30", "3.5.2");
-    assert!(back.contains("13766") && back.contains("choose 3.5.35 or later"), "{back}");
+    assert!(back.contains("13766") && back.contains("choose 3.5.37 or later"), "{back}");
     assert!(bugs("3.5.32", "3.6.8").contains("stale data"));
     assert!(bugs("3.5.16", "3.5.28").contains("only the `root` role"));
     assert_eq!(bugs("3.5.30", "3.5.29"), "");
