@@ -260,7 +260,7 @@ impl Hint {
         let sentence = match &self.step {
             HintStep::Manual | HintStep::ChangeFlags | HintStep::Edit => clauses,
             HintStep::Run(command) if self.check == HintCheckStatus::Unchecked => {
-                format!("{clauses}: `{command}` (unchecked: too little is known yet)")
+                format!("{clauses}: `{command}` (unchecked: it may still be refused)")
             }
             HintStep::Run(command) => format!("{clauses}: `{command}`"),
             HintStep::OnHost { host, command } => {

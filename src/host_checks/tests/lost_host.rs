@@ -210,7 +210,7 @@ fn a_recovery_names_each_repair_and_then_one_way_out() {
       help: put that manifest back, and any certificate that was deleted with it
       help: or, if m2 and m3 are retired for good: make sure that etcd never starts on their hosts again, because the old data could form a second cluster
       help: then take the entries of m2 and m3 out of `members`
-      help: then recover the cluster, which may lose the latest writes: `etcdplan recover -f FILE --lost m2 --lost m3` (unchecked: too little is known yet)
+      help: then recover the cluster, which may lose the latest writes: `etcdplan recover -f FILE --lost m2 --lost m3` (unchecked: it may still be refused)
     ");
 
     let told = bed.recovery(&["m2", "m3"]);

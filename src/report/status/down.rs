@@ -88,7 +88,8 @@ pub(in crate::report) fn by_cause(live: &Observation, findings: &[Finding]) -> V
         if let Some((first, members)) = alike {
             members.push(member);
             members.sort_by_cached_key(ToString::to_string);
-            first.message = format!("{} are {}", listed(&*members), condition(member)).into();
+            let shared = condition(member).replace(" its ", " their ");
+            first.message = format!("{} are {shared}", listed(&*members)).into();
             let new = finding.details.iter().filter(|line| !first.details.contains(line));
             first.details.extend(new.cloned().collect::<Vec<_>>());
         } else if !(lacks_voters && member.health == Health::Leaderless) || member.is_too_slow() {
