@@ -376,7 +376,7 @@ impl<'a> OutageContext<'a> {
     /// Diagnoses one host. Returns `None` if it shows no fault, or if the cluster's own findings say all that is known.
     fn fault(&self, place: &DiagnosedHost<'a>) -> Option<MemberFault> {
         let health = place.member.as_ref().map(|member| member.health);
-        if place.serves() || health == Some(Health::Corrupt) {
+        if (place.serves() && !self.has_left_listed_url(place)) || health == Some(Health::Corrupt) {
             return self.rejected_by_peers(place);
         }
         if let Some(mut difference) = self.difference(place) {

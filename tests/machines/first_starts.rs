@@ -56,6 +56,7 @@ pub(crate) fn story(_: &Layout) {
 
     a_second_address();
     moved_listeners();
+    a_new_peer_port_on_two_members();
     hosts_that_have_served(&members);
     a_foreign_caller_of_etcd_3_4(&members);
     an_only_member_at_localhost();
@@ -95,6 +96,40 @@ fn moved_listeners() {
         }
         await_write(1);
     }
+}
+
+/// h1 goes on leading, over the connections that it opens to h3.
+fn a_new_peer_port_on_two_members() {
+    println!("== the leader and one follower are restarted with another peer port");
+    etcdplan(&format!("adopt {} --name bed --force -o {TOPOLOGY}", from_host()), 0);
+    let change_port = |host| {
+        run(host, &format!("sed -i '/_PEER_URLS/s/:2380/:2390/' /etc/default/etcd; {KILL}"));
+        run(host, "systemctl restart --no-block etcd");
+    };
+    change_port(1);
+    await_write(1);
+    let id = "etcdctl member list | grep ' h1,' | cut -d , -f 1";
+    let all = HOSTS.map(|host| format!("{}:2379", address(host))).join(",");
+    run(1, &format!("export ETCDCTL_ENDPOINTS={all}; etcdctl move-leader $({id})"));
+    change_port(2);
+
+    wait_for("the advice", || doctor().all.contains("h1 and h2 have a different").then_some(()));
+    assert!(!doctor().all.contains("firewall"));
+    edit(|file| file["policy"]["minHealthyTime"] = operator::MIN_HEALTHY_TIME.into());
+    for host in [1, 2] {
+        edit_member(host, |member| {
+            member["peerURLs"][0] = format!("http://{}:2390", address(host)).into();
+            member["data"] = "inPlace".into();
+        });
+    }
+    apply("", 0);
+
+    for host in [1, 2] {
+        edit_member(host, |member| {
+            member["peerURLs"][0] = format!("http://{}:2380", address(host)).into();
+        });
+    }
+    apply("", 0);
 }
 
 fn hosts_that_have_served(members: &str) {

@@ -22,8 +22,10 @@ impl OutageContext<'_> {
         let mut certain = Vec::new();
         let mut full = Vec::new();
 
-        // The ports of a member in a crash loop open and close during the probes, which looks like a firewall.
-        let has_crash_loop = self.places.iter().any(|place| place.crash_loop().is_some());
+        // The closed port of a member that is in a crash loop, or listens elsewhere, looks like a firewall.
+        let has_closed_port = self.places.iter().any(|place| {
+            place.crash_loop().is_some() || (place.serves() && self.has_left_listed_url(place))
+        });
         for place in places {
             if let Err(why) = place.site.facts() {
                 // The host of a member that has yet to join may not exist.
@@ -50,7 +52,7 @@ impl OutageContext<'_> {
             for obstacle in obstacles {
                 match obstacle.cause {
                     FailureCause::FullDisk if lacking.is_some() => {}
-                    FailureCause::Network if has_crash_loop => {}
+                    FailureCause::Network if has_closed_port => {}
                     FailureCause::Address if place.crash_loop().is_some() => {}
                     cause if cause != FailureCause::Unsupported && obstacle.is_certain() => {
                         certain.push((&place.name, obstacle));

@@ -10,7 +10,7 @@ use crate::base::help::{Hint, HintFlag, HintSubcommand, HintTask};
 use crate::base::url::{Scheme, Url, Urls, is_localhost};
 use crate::cluster::observation::LiveMember;
 use crate::etcd_config::SettingName;
-use crate::evidence::hosts::{HostIdentity, advertised_client_urls};
+use crate::evidence::hosts::{HostIdentity, PeerReachability, advertised_client_urls};
 use crate::host_checks::start_obstacles::FailureCause;
 use crate::plan::start_settings::urls;
 
@@ -19,6 +19,21 @@ impl OutageContext<'_> {
     pub(super) fn wrong_peer_url(&self, place: &DiagnosedHost<'_>) -> Option<MemberFault> {
         let moved_listener = if self.has_quorum() { None } else { place.moved_listener() };
         moved_listener.or_else(|| place.other_address()).or_else(|| self.new_subnet(place))
+    }
+
+    /// Whether a member listens elsewhere than at its listed URL, and its peers are refused there.
+    ///
+    /// It may still serve, over the connections that it opens itself. It then counts as healthy unless two peers
+    /// report that they miss it.
+    pub(super) fn has_left_listed_url(&self, place: &DiagnosedHost<'_>) -> bool {
+        let is_refused = |url: &Url| {
+            let peers = self.places.iter().filter(|peer| peer.site != place.site);
+            let mut attempts =
+                peers.filter_map(|it| it.probed?.0.readiness.reach.get(url.authority()));
+            attempts.any(|how| *how == PeerReachability::Refused)
+        };
+        place.moved_listener().is_some()
+            && place.member.iter().flat_map(|member| &member.peer_urls).all(is_refused)
     }
 
     /// Warns of an only member whose listed URL does not lead to it. That shows only once a second member is added.

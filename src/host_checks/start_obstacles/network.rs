@@ -282,12 +282,18 @@ fn failed_connection<'a>(
     let runs = |to: &str| is_listed(to) && needed().any(|member| is_at(&member.peer_urls, to));
     let is_own = |to: &str| start.job.entry.iter().any(|entry| is_at(&entry.peer_urls, to));
 
-    let outward = start
-        .facts
-        .readiness
-        .reach
-        .iter()
-        .filter(|(to, how)| **how != PeerReachability::Connected && runs(to));
+    // A peer that has moved its listener still connects to this member. If this one is down, only its start leaves a
+    // voter to spare for the repair of that peer.
+    let is_repair = start.occasion == StartTrigger::AsPlanned
+        && !start.job.is_new()
+        && start.job.live.iter().any(|live| live.health != Health::Healthy);
+    let fails = |how: &PeerReachability| match how {
+        PeerReachability::Connected => false,
+        PeerReachability::Refused => !is_repair,
+        PeerReachability::Failed(_) => true,
+    };
+
+    let outward = start.facts.readiness.reach.iter().filter(|(to, how)| fails(how) && runs(to));
     let inward = start.peers.iter().flat_map(|peer| &peer.reach);
     let inward =
         inward.filter(|(to, how)| matches!(how, PeerReachability::Failed(_)) && is_own(to));

@@ -2,6 +2,7 @@
 
 use super::fixture::{Bed, codes};
 use crate::base::url::Urls;
+use crate::cluster::member::Health;
 use crate::evidence::hosts::{Certificate, FileState, PeerReachability};
 
 fn certificate(bed: &mut Bed, number: usize) -> &mut Certificate {
@@ -49,6 +50,16 @@ fn what_would_keep_a_new_member_from_joining_is_refused() {
         bed.assert_finds(words);
         assert!(codes(&bed.review().findings).contains("E0512"), "{}", bed.findings());
     }
+}
+
+#[test]
+fn a_peer_that_refuses_connections_keeps_no_member_down() {
+    let mut bed = Bed::restart();
+    bed.host(3).readiness.reach.insert("10.0.0.1:2380".to_owned(), PeerReachability::Refused);
+    bed.assert_finds("members cannot reach each other at `10.0.0.1:2380`: refused");
+
+    bed.live.members[2].health = Health::Dead;
+    assert!(!codes(&bed.review().findings).contains("E0512"), "{}", bed.findings());
 }
 
 /// Its peers would reject a member whose certificate is for another address, also after a plain restart.
