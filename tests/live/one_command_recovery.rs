@@ -24,6 +24,7 @@ fn the_same_command_finishes_a_recovery_with_the_id_of_the_lost_cluster() {
     assert!(stage.run(RECOVER, 64).contains(CONFIRMED));
     let stopped = stage.run(&format!("{RECOVER} {CONFIRMED} --until 3"), 0);
     assert!(stopped.contains("cluster.id: ") && stopped.contains("To continue: "), "{stopped}");
+    assert!(stopped.contains("Never start etcd on m3, m4"), "{stopped}");
 
     stage.run(&format!("{RECOVER} --until 1"), 0);
     let rest = stage.run(RECOVER, 0);

@@ -176,6 +176,10 @@ fn say_how_to_continue(
     if args.recovery.first().is_some() && has_started_new_cluster(plan, done) {
         print_new_cluster_id(plan, apply);
     }
+    // The plan that finishes a recovery no longer knows the lost members.
+    if has_started_new_cluster(plan, done) {
+        warn_of_the_lost(plan, console);
+    }
     // With a stuck lock, the same command would fail again. The error's hint has the command that works.
     if !ending.is_ended_by(Code::LockOrRecordUnwritable) {
         console.note(format!("To continue: `{}`", next_command(plan, done, args, console)));
