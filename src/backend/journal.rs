@@ -18,6 +18,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::amount::{now, seconds};
 use crate::base::finding::{Code, Finding};
+use crate::base::input::Input;
 use crate::base::json;
 use crate::base::state_folder::state_folder;
 use crate::cluster::action::Action;
@@ -138,7 +139,7 @@ impl Journal {
             let _ = flock(&file, FlockOperation::NonBlockingLockExclusive);
 
             // A crash may have cut off the last line.
-            let earlier = fs::read(&path)?;
+            let earlier = Input::Document.read(File::open(&path)?)?;
             if !earlier.ends_with(b"\n") && about.len() > 0 {
                 file.write_all(b"\n")?;
             }
@@ -284,7 +285,8 @@ pub(crate) fn is_open(path: &Path) -> bool {
 
 pub(super) fn read_deferred(cluster: ClusterId) -> Option<String> {
     let path = folder().ok()?.join(cluster.to_string()).join(DEFERRED);
-    own_file(&path).and_then(|_| fs::read_to_string(&path)).ok()
+    own_file(&path).ok()?;
+    String::from_utf8(Input::Document.read(File::open(&path).ok()?).ok()?).ok()
 }
 
 pub(super) fn write_deferred(cluster: ClusterId, text: Option<&str>) -> Result<(), Finding> {
@@ -317,5 +319,10 @@ fn own_file(path: &Path) -> io::Result<fs::Metadata> {
 /// Builds the error for a journal that cannot be written.
 fn unwritten(path: &Path, error: &io::Error) -> Finding {
     let message = format!("cannot write the journal `{}`: {error}", path.display());
-    Code::CannotWriteJournal.error(message).help("free up space there, or set `XDG_STATE_HOME`")
+    let help = if error.kind() == io::ErrorKind::FileTooLarge {
+        "move that file away; no run needs it to continue"
+    } else {
+        "free up space there, or set `XDG_STATE_HOME`"
+    };
+    Code::CannotWriteJournal.error(message).help(help)
 }

@@ -1,11 +1,11 @@
 //! Collects the evidence of an unfinished apply, and adds its history from the journals on this machine.
 
 use std::cmp::Reverse;
-use std::fs;
 use std::path::Path;
 
 use crate::backend::journal::{self, JournalLineKind};
 use crate::base::finding::{Code, Finding, Severity};
+use crate::base::input::{Input, decode};
 use crate::cli::file::{self, LoadedTopology};
 use crate::cli::hosts::ExaminedHosts;
 use crate::cli::journals;
@@ -80,7 +80,10 @@ pub(super) fn with_history(work: UnfinishedWork) -> UnfinishedApply {
     let listed = work.live.iter().flat_map(|it| &it.members).flat_map(|it| &it.peer_urls);
     let urls: Vec<_> = in_file.chain(listed).map(|url| format!("\"{url}\"")).collect();
     let is_of_cluster = |path: &Path| {
-        fs::read_to_string(path).is_ok_and(|json| urls.iter().any(|url| json.contains(url)))
+        file::read(path, Input::Document).is_ok_and(|bytes| {
+            let json = decode(&bytes).text;
+            urls.iter().any(|url| json.contains(url))
+        })
     };
 
     let mut paths = journals::all().unwrap_or_default();

@@ -1,6 +1,7 @@
 //! What the read-only commands say about an unfinished apply. Each test follows the printed commands.
 
 use std::io::{BufRead as _, BufReader};
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 use std::{fs, thread};
@@ -325,4 +326,25 @@ fn backing_out_of_a_second_restore_brings_the_later_cluster_back() {
     for file in [FILE, "-f sandbox/stale.yaml"] {
         assert_eq!(told(desk, &format!("status {file} --hosts"), 1).matches(&later).count(), 3);
     }
+}
+
+#[test]
+fn a_journal_past_its_limit_is_not_read() {
+    let desk = &Desk::with_sandbox(&Program::all().pop().unwrap());
+    desk.run(&format!("plan {FILE} --restart infra1 -o plan.json"), 0);
+    let plan = fs::read(desk.folder.path().join("plan.json")).unwrap();
+    let plan: serde_json::Value = serde_json::from_slice(&plan).unwrap();
+    let text = |pointer| plan.pointer(pointer).unwrap().as_str().unwrap();
+    let folder = desk.folder.path().join(".local/state/etcdplan").join(text("/base/clusterID"));
+    let journal = folder.join(text("/planID")).with_extension("jsonl");
+    fs::create_dir_all(folder).unwrap();
+    // A sparse file, which is too large for any machine's memory.
+    let file = fs::File::options().create_new(true).write(true).mode(0o600).open(&journal);
+    file.unwrap().set_len(1 << 40).unwrap();
+
+    assert_is_settled(desk, FILE);
+    let refused = told(desk, "apply plan.json --yes", 1);
+    assert!(refused.contains("[E0433]") && refused.contains("move that file away"), "{refused}");
+    fs::remove_file(journal).unwrap();
+    desk.run("apply plan.json --yes", 0);
 }
