@@ -34,6 +34,20 @@ fn the_same_command_finishes_a_recovery_with_the_id_of_the_lost_cluster() {
 }
 
 #[test]
+fn a_lost_name_that_is_used_again_is_not_told_to_stay_down() {
+    let stage = with_file("m2 m3 m5");
+    stage.edit(|file| {
+        let address = stage.servers.address(6);
+        file["members"][1]["peerURLs"][0] = format!("http://{address}:2380").into();
+        file["members"][1]["clientURLs"][0] = format!("http://{address}:2379").into();
+    });
+    stage.kill(&["m2", "m3", "m4"]);
+    std::fs::remove_dir_all(stage.folder.path().join("hosts/m3")).unwrap();
+    let told = stage.run(&format!("{RECOVER} {CONFIRMED}"), 0);
+    assert!(told.contains("Never start etcd on the old host of m3, m4"), "{told}");
+}
+
+#[test]
 fn the_flags_do_not_lift_the_policy_of_a_cluster_that_has_a_quorum() {
     let stage = with_file("m2 m3 m4 m5");
     stage.edit(|file| file["policy"]["allowEvenVoters"] = false.into());

@@ -9,6 +9,7 @@ use crate::cli::apply::ClusterApply;
 use crate::cli::args::ApplyArgs;
 use crate::cli::console::Console;
 use crate::cli::progress::{ProgressView, in_words};
+use crate::cluster::member::Name;
 use crate::cluster::observation::Disturbance;
 use crate::cluster::op::Op;
 use crate::cluster::quorum::Standing;
@@ -176,8 +177,9 @@ fn say_how_to_continue(
     if args.recovery.first().is_some() && has_started_new_cluster(plan, done) {
         print_new_cluster_id(plan, apply);
     }
-    // The plan that finishes a recovery no longer knows the lost members.
-    if has_started_new_cluster(plan, done) {
+    // The plan that finishes a recovery no longer knows the lost members. A start that was cut short may still succeed.
+    let begun = if ending.is_ended_by(Code::StoppedAsAsked) { done } else { done + 1 };
+    if has_started_new_cluster(plan, begun) {
         warn_of_the_lost(plan, console);
     }
     // With a stuck lock, the same command would fail again. The error's hint has the command that works.
@@ -297,7 +299,11 @@ fn next_command(plan: &Plan, done: usize, args: &ApplyArgs, console: Console) ->
 /// After a recovery that changed the cluster id, warns never to start the lost members: they may still have the old
 /// cluster's data and settings.
 fn warn_of_the_lost(plan: &Plan, console: Console) {
-    let names: Vec<&str> = plan.confirm_lost.iter().map(|name| &**name).collect();
+    let host = |name: &Name| match plan.topology.member(name) {
+        Some(_) => format!("the old host of {name}"),
+        None => name.to_string(),
+    };
+    let names: Vec<_> = plan.confirm_lost.iter().map(host).collect();
     if !names.is_empty() && plan.goal().id != plan.base.cluster_id {
         let names = names.join(", ");
         console.note(format!(
