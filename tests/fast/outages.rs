@@ -169,6 +169,15 @@ fn a_listener_without_tls_is_named() {
 }
 
 #[test]
+fn a_missing_listener_is_named_before_a_peer_that_refuses_connections() {
+    let mut evidence = recorded("debian.listens-elsewhere");
+    let reach = &mut evidence["evidence"]["reports"][1]["facts"]["readiness"]["reach"];
+    reach["10.77.0.11:2380"] = "refused".into();
+    let told = problems(&evidence);
+    assert!(told.contains("etcd does not listen on") && !told.contains("firewall"), "{told}");
+}
+
+#[test]
 fn an_etcd_that_is_too_old_gives_way_to_that_of_its_peers() {
     let mut evidence = recorded("debian.failing-wrapper");
     let report = &mut evidence["evidence"]["reports"][1];

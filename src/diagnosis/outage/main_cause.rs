@@ -329,6 +329,7 @@ impl MemberOnHost<'_> {
             .scheme_fault()
             .or_else(|| with(FailureCause::Certificates))
             .or_else(|| with(FailureCause::Names))
+            .or_else(|| self.listener_fault().filter(|it| it.cause == FailureCause::Address))
             .or_else(|| with(FailureCause::Network))
             .or_else(|| self.listener_fault())
             .or_else(|| self.open_files_fault())

@@ -11,7 +11,7 @@ use crate::base::url::{Scheme, Url, Urls, is_localhost};
 use crate::cluster::observation::LiveMember;
 use crate::etcd_config::SettingName;
 use crate::evidence::hosts::{HostIdentity, PeerReachability, advertised_client_urls};
-use crate::host_checks::start_obstacles::FailureCause;
+use crate::host_checks::start_obstacles::{FailureCause, occupies_port};
 use crate::plan::start_settings::urls;
 
 impl OutageContext<'_> {
@@ -32,8 +32,13 @@ impl OutageContext<'_> {
                 peers.filter_map(|it| it.probed?.0.readiness.reach.get(url.authority()));
             attempts.any(|how| *how == PeerReachability::Refused)
         };
-        place.moved_listener().is_some()
-            && place.member.iter().flat_map(|member| &member.peer_urls).all(is_refused)
+        // The stored settings may not be loaded yet.
+        let is_closed = |url: &Url| {
+            let mut sockets = place.probed.iter().flat_map(|(it, _)| &it.readiness.listeners);
+            !sockets.any(|socket| occupies_port(socket, url))
+        };
+        let mut listed = place.member.iter().flat_map(|member| &member.peer_urls);
+        place.moved_listener().is_some() && listed.all(|url| is_closed(url) && is_refused(url))
     }
 
     /// Warns of an only member whose listed URL does not lead to it. That shows only once a second member is added.

@@ -283,17 +283,19 @@ fn failed_connection<'a>(
     let is_own = |to: &str| start.job.entry.iter().any(|entry| is_at(&entry.peer_urls, to));
 
     // A peer that has moved its listener still connects to this member. If this one is down, only its start leaves a
-    // voter to spare for the repair of that peer.
+    // voter to spare for the repair of that peer. If all peers refuse it, the cause is more likely a firewall.
+    let reach = &start.facts.readiness.reach;
     let is_repair = start.occasion == StartTrigger::AsPlanned
         && !start.job.is_new()
-        && start.job.live.iter().any(|live| live.health != Health::Healthy);
+        && start.job.live.iter().any(|live| live.health != Health::Healthy)
+        && reach.iter().any(|(to, how)| *how == PeerReachability::Connected && runs(to));
     let fails = |how: &PeerReachability| match how {
         PeerReachability::Connected => false,
         PeerReachability::Refused => !is_repair,
         PeerReachability::Failed(_) => true,
     };
 
-    let outward = start.facts.readiness.reach.iter().filter(|(to, how)| fails(how) && runs(to));
+    let outward = reach.iter().filter(|(to, how)| fails(how) && runs(to));
     let inward = start.peers.iter().flat_map(|peer| &peer.reach);
     let inward =
         inward.filter(|(to, how)| matches!(how, PeerReachability::Failed(_)) && is_own(to));

@@ -53,13 +53,17 @@ fn what_would_keep_a_new_member_from_joining_is_refused() {
 }
 
 #[test]
-fn a_peer_that_refuses_connections_keeps_no_member_down() {
+fn one_peer_that_refuses_connections_keeps_no_member_down() {
     let mut bed = Bed::restart();
     bed.host(3).readiness.reach.insert("10.0.0.1:2380".to_owned(), PeerReachability::Refused);
     bed.assert_finds("members cannot reach each other at `10.0.0.1:2380`: refused");
 
     bed.live.members[2].health = Health::Dead;
+    bed.host(3).readiness.reach.insert("10.0.0.2:2380".to_owned(), PeerReachability::Connected);
     assert!(!codes(&bed.review().findings).contains("E0512"), "{}", bed.findings());
+
+    bed.host(3).readiness.reach.insert("10.0.0.2:2380".to_owned(), PeerReachability::Refused);
+    bed.assert_finds("check the firewalls");
 }
 
 /// Its peers would reject a member whose certificate is for another address, also after a plain restart.
