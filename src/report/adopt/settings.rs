@@ -1,10 +1,10 @@
 //! The `host.env` and the listeners that an adopted file needs, so that a plan finds nothing to change.
 
-use crate::base::url::{Url, Urls};
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::finding::{Code, Finding};
-use crate::cluster::member::MemberId;
+use crate::base::url::{Url, Urls};
+use crate::cluster::member::{Health, MemberId};
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::etcd_config::SettingName;
 use crate::evidence::databases::QUOTA;
@@ -54,7 +54,12 @@ impl HostEnv {
             let variables: &mut HostEnvVariables = own.entry(member.id).or_default();
             let written = written_on_host(member, hosts);
             let mut given = written.clone();
-            given.extend(record.0.get(&member.id).cloned().unwrap_or_default());
+            let mut recorded = record.0.get(&member.id).cloned().unwrap_or_default();
+            // An interrupted start leaves its values unknown in the record, even if it has succeeded.
+            recorded.retain(|key, value| {
+                value.is_some() || !written.contains_key(key) || !has_loaded(key, member, hosts)
+            });
+            given.extend(recorded);
 
             for (key, value) in &given {
                 let name = key.as_str();
@@ -112,6 +117,14 @@ fn written_on_host(
         .collect()
 }
 
+/// Whether a member is healthy, and runs with the value that its host stores.
+fn has_loaded(key: &SettingName, member: &LiveMember, hosts: &MemberSites) -> bool {
+    let facts = hosts.of_member(member.id).and_then(|site| site.facts().ok());
+    let both = facts.and_then(|facts| facts.running().zip(facts.settings()));
+    member.health == Health::Healthy
+        && both.is_some_and(|(running, stored)| running.get(key) == stored.get(key))
+}
+
 /// Whether a setting's current value differs from the recorded one. Copying the record would undo that edit.
 fn was_edited(key: &SettingName, recorded: &str, member: &LiveMember, hosts: &MemberSites) -> bool {
     let facts = hosts.of_member(member.id).and_then(|site| site.facts().ok());
@@ -139,4 +152,29 @@ pub(super) fn record_not_read() -> Finding {
     Code::AdoptedWithoutSettings
         .warning("the file may lack settings that an earlier apply wrote, because their record was not read")
         .help("once a plan shows no changes, delete `policy.allowReverts`")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::evidence::originals::HostOriginal;
+    use crate::host_checks::tests::fixture::Bed;
+
+    #[test]
+    fn an_unknown_value_is_copied_from_a_member_that_runs_with_it() {
+        let key = SettingName::named("ETCD_SNAPSHOT_COUNT");
+        let mut bed = Bed::new("m1 m2 m3");
+        bed.store(2, key.as_str(), "7777");
+        let original = HostOriginal { value: String::new(), is_overwritten: false };
+        bed.host(2).originals.insert(key.clone(), original);
+        let id = bed.live.members[1].id;
+        let record = GivenSettings([(id, [(key.clone(), None)].into())].into());
+
+        let (env, uncopied) = HostEnv::recorded(&record, &bed.live, &bed.hosts);
+        assert_eq!(env.own[&id], [(key.to_string(), "7777".to_owned())].into());
+        assert!(uncopied.is_empty());
+
+        bed.host(2).process.as_mut().unwrap().settings.as_mut().unwrap().remove(&key);
+        assert_eq!(HostEnv::recorded(&record, &bed.live, &bed.hosts).1, [key].into());
+    }
 }
