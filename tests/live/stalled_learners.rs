@@ -2,13 +2,12 @@
 
 use std::fs;
 
-use etcdplan::internal::{Observation, Plan};
+use etcdplan::internal::json;
+use serde_yaml::Mapping;
 use support::Program;
 use support::writers::Writers;
 
 use crate::desk::Desk;
-use crate::shared::planning::PlanOptions;
-use crate::shared::planning::build;
 
 const FILE: &str = "-f sandbox/topology.yaml";
 
@@ -31,14 +30,13 @@ async fn the_data_agrees_after_the_restart() {
         writers.verify(&desk.client_url(2)).await;
         desk.run(&format!("status {FILE} --check-data"), 0);
 
-        // `build` makes the plans of earlier releases.
-        let live = Observation::from_json(&desk.run(&format!("observe {FILE}"), 0)).unwrap();
-        desk.run(&format!("plan {FILE} -o plan.json"), 0);
+        // The plans of earlier releases do not announce that restart, so they must not make it.
+        desk.run(&format!("plan {FILE} --replace infra2 -o plan.json"), 0);
         let saved = desk.folder.path().join("plan.json");
-        let today = Plan::from_json(&fs::read_to_string(&saved).unwrap()).unwrap();
-        let mut options = PlanOptions { source: today.source.clone(), ..PlanOptions::default() };
-        options.requests.replace.insert("infra2".into());
-        let older = build(&today.topology, &live, &options);
+        let mut older: Mapping = serde_json::from_slice(&fs::read(&saved).unwrap()).unwrap();
+        older.shift_remove("restartsStalledLearners").unwrap();
+        older["planID"] = "".into();
+        older["planID"] = json::digest(&older).into();
         fs::write(saved, serde_json::to_string(&older).unwrap()).unwrap();
         let told = desk.run("apply plan.json --yes", 0);
         assert!(!told.contains("restart"), "{told}");
