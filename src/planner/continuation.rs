@@ -20,7 +20,7 @@ use crate::planner::inputs::{BegunRestarts, Planner};
 use crate::planner::request::ChangeRequest;
 use crate::topology::Topology;
 
-use interrupted_plan::InterruptedPlan;
+use interrupted_plan::{InterruptedPlan, is_bootstrap};
 use work_left::work_left;
 
 /// What a plan means for the unfinished apply, with the finding that says so.
@@ -104,6 +104,10 @@ fn interrupted_or_new(
     // With the same steps, a new plan is better: it shows the cluster as it is now.
     if !new.is_refused() && interrupted.has_same_rest_as(&new) {
         return (new, None);
+    }
+    // The interrupted plan begins without a quorum, so its checks would take the members that have joined for strangers.
+    if is_bootstrap(&interrupted.plan) {
+        return instead(new);
     }
     // The interrupted plan would repeat the restarts that someone has done manually.
     if let Some(rest) = manual_restarts::plan_the_rest(intent, now, &seen, asked, draft_for) {

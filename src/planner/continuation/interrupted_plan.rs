@@ -65,11 +65,10 @@ impl InterruptedPlan {
             plan.base.member(new.id).is_none_or(|then| then.name.is_none())
                 && has_failed(new, &now.live)
         };
-        let is_bootstrap = plan.base.members.iter().all(|member| member.name.is_none());
         let replaces_all = replace.iter().all(|name| {
             let entry = plan.topology.member(name);
             entry.is_some_and(|entry| {
-                !is_bootstrap
+                !is_bootstrap(&plan)
                     && plan.base.members.iter().any(|old| fits(entry, old))
                     && !now.live.members.iter().filter(is_broken).any(|new| fits(entry, new))
             })
@@ -249,6 +248,11 @@ impl InterruptedPlan {
                 unwell.map(|member| format!("{} is {} now", self.plan.name(member), member.health)),
             )
     }
+}
+
+/// Whether a rebuilt plan is that of a new cluster: none of its members has ever started.
+pub(super) fn is_bootstrap(plan: &Plan) -> bool {
+    plan.base.members.iter().all(|member| member.name.is_none())
 }
 
 /// The cluster that the interrupted apply was planned for. It gets the current raft index, so that the interrupted
