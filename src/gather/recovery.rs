@@ -52,7 +52,7 @@ pub async fn plan_recovery_or_rest(
         let request = request.for_other_task(PlanTask::default());
         let (plan, hosts) =
             Box::pin(plan_live(&recovered.file, &request, flags, cluster, hosts)).await?;
-        repeated::check_hints_apply(&plan)?;
+        recovered.check_hints_apply(&plan)?;
         return Ok(FilePlan {
             plan: recovered.restrict(plan),
             file: recovered.file,

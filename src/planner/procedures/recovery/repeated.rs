@@ -5,7 +5,7 @@
 //! finishes a cluster that has a quorum, and restores a backup only over the cluster that the backup was taken from.
 
 use crate::base::finding::{Code, Finding, Severity};
-use crate::base::help::{Hint, HintFlag, HintPremise, HintSubcommand, HintTask};
+use crate::base::help::{Hint, HintCommand, HintFlag, HintPremise, HintSubcommand, HintTask};
 use crate::cluster::member::{MemberId, Role};
 use crate::cluster::observation::Observation;
 use crate::cluster::op::Op;
@@ -87,22 +87,26 @@ impl RecoveredCluster {
         };
         self.left_out.iter().cloned().chain([verdict]).fold(plan, Plan::with_finding)
     }
-}
 
-/// Replaces the refusals of an ordinary plan whose hints name flags that do not go with those of a recovery.
-pub(crate) fn check_hints_apply(plan: &Plan) -> Result<(), Finding> {
-    let is_of_changes =
-        |flag: &HintFlag| matches!(flag, HintFlag::AllowOutage | HintFlag::Downgrade);
-    let needs_flags = |finding: &Finding| {
-        let mut commands = finding.help.iter().filter_map(Hint::command);
-        finding.is_any_of(&[Code::DowngradeNotAllowed, Code::OutageNotAllowed])
-            || (finding.severity > Severity::Warning
-                && commands.any(|it| it.verb.is_none() && it.flags.iter().any(is_of_changes)))
-    };
-    if plan.findings.iter().any(needs_flags) {
-        return Err(nothing_to_recover(Vec::new()));
+    /// Replaces the refusals of the ordinary plan if their hints would not work: they name flags that do not go with
+    /// those of a recovery, or an `apply` that would read the entries which were left out.
+    pub(crate) fn check_hints_apply(&self, plan: &Plan) -> Result<(), Finding> {
+        let is_of_changes =
+            |flag: &HintFlag| matches!(flag, HintFlag::AllowOutage | HintFlag::Downgrade);
+        let is_unfit = |command: &HintCommand| match command.verb {
+            None => command.flags.iter().any(is_of_changes),
+            Some(verb) => verb == HintSubcommand::Apply && !self.left_out.is_empty(),
+        };
+        let has_unfit_hint = |finding: &Finding| {
+            let mut commands = finding.help.iter().filter_map(Hint::command);
+            finding.is_any_of(&[Code::DowngradeNotAllowed, Code::OutageNotAllowed])
+                || (finding.severity > Severity::Warning && commands.any(is_unfit))
+        };
+        if plan.findings.iter().any(has_unfit_hint) {
+            return Err(nothing_to_recover(Vec::new()));
+        }
+        Ok(())
     }
-    Ok(())
 }
 
 fn nothing_to_recover(details: Vec<String>) -> Finding {
