@@ -35,6 +35,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::base::finding::{Code, Finding};
+use crate::base::help::HintTask;
 use crate::base::url::{Url, Urls};
 use crate::base::version::Version;
 use crate::cluster::member::{ClusterId, Role};
@@ -162,6 +163,6 @@ impl Cluster {
             .refusal("this is not the cluster in the file")
             .detail(format!("in the file: {wanted}"))
             .detail(format!("live: {}", live.cluster_id))
-            .help("correct `cluster.id`, or the endpoints"))
+            .help(HintTask::SetClusterId(None).say("correct `cluster.id`, or the endpoints")))
     }
 }

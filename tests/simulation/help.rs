@@ -244,7 +244,9 @@ impl Life {
                 &replica.members,
                 replica.keys.len(),
                 replica.lock.map(|_| self.world.now),
-                self.world.last_apply().map(|last| last["settings"].to_string()),
+                self.world
+                    .last_apply()
+                    .map(|last| format!("{} {}", last["settings"], last["finished"])),
             )
         });
         format!(
