@@ -19,7 +19,7 @@ use done::restarts::RestartTracker;
 
 use crate::base::finding::{Code, Finding};
 use crate::cluster::action::Action;
-use crate::cluster::member::{Health, Name};
+use crate::cluster::member::{Health, Name, Role};
 use crate::cluster::model::ClusterModel;
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::op::Op;
@@ -163,10 +163,14 @@ impl Plan {
             && observation.cluster_id == self.base.cluster_id
             && self.goal().id != observation.cluster_id
             && !self.has_dropped_others(observation.members.iter().map(|member| member.id));
+        // If the new cluster begins on a former member's host, only its entry as a nameless learner shows that.
+        let is_former = |member: &LiveMember| {
+            self.is_former(member) || (member.role == Role::Learner && member.name.is_none())
+        };
         let is_lacking = |member: &&LiveMember| {
             is_replaced
                 && observation.member(member.id).is_none()
-                && (observation.leader.is_none() || self.is_former(member))
+                && (observation.leader.is_none() || is_former(member))
         };
 
         let lacking: Vec<_> = self.base.members.iter().filter(is_lacking).cloned().collect();
