@@ -14,14 +14,15 @@ use crate::base::help::{HintFlag, HintPremise, HintSubcommand};
 use crate::base::text::listed;
 use crate::base::url::Url;
 use crate::cluster::member::{Health, Name};
+use crate::cluster::op::{Op, Origin};
 use crate::etcd_config::SettingValues;
 use crate::evidence::hosts::{
     HostFacts, MemberSite, MemberSites, ReasonToIssue, Supervisor, TlsWrite, variables,
 };
-use crate::plan::Plan;
 use crate::plan::job::Job;
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::start_settings::{SettingsSource, StartSettings, tls_defaults};
+use crate::plan::{Plan, Step};
 use crate::topology::{MemberSpec, Tls, TlsSide, Topology};
 
 use authorities::FileAuthorities;
@@ -66,7 +67,7 @@ pub(crate) fn review(plan: &Plan, hosts: &MemberSites) -> TlsReview {
     let is_kept = |name: &Name| new.iter().all(|it| it.entry.name != *name);
     let leaving = leaving_members(plan, hosts);
     let cluster = match ClusterTls::new(tls, &plan.topology, hosts, is_kept) {
-        Ok(cluster) => cluster.with_leaving(&leaving),
+        Ok(cluster) => cluster.with_leaving(&leaving).with_renamed_survivor(plan, hosts),
         // Only a new member cannot do without the CAs.
         Err(unread) if new.is_empty() && is_repair(plan) => {
             return TlsReview { findings: vec![unread.into_warning()], ..TlsReview::default() };
@@ -319,6 +320,18 @@ impl<'a> ClusterTls<'a> {
         Self { leaving: all.iter().filter_map(member).collect(), ..self }
     }
 
+    /// Adds the survivor of a recovery if an earlier one has renamed its data. It is not new, and yet has no data in place.
+    fn with_renamed_survivor(mut self, plan: &Plan, hosts: &'a MemberSites) -> Self {
+        let is_from_log = |step: &&Step| matches!(step.op(), Op::Restore { from: Origin::Log, .. });
+        let survivor = plan.steps.iter().find(is_from_log).and_then(|step| {
+            let entry = self.topology.member(&step.action.member)?;
+            let facts = hosts.of_entry(&entry.name)?.facts().ok()?;
+            MemberTls::existing(entry, facts).filter(|_| facts.data.owner.is_none())
+        });
+        self.members.extend(survivor);
+        self
+    }
+
     /// Returns the members that must accept each other while the files are written.
     fn peers(&self) -> impl Iterator<Item = &MemberTls<'a>> {
         self.members.iter().chain(&self.leaving)
@@ -334,6 +347,11 @@ impl<'a> MemberTls<'a> {
     /// Returns `None` unless the host has a member's data, and settings that could be read.
     fn with_data(entry: &'a MemberSpec, facts: &'a HostFacts) -> Option<Self> {
         facts.data.owner?;
+        Self::existing(entry, facts)
+    }
+
+    /// Returns `None` unless the host's settings could be read.
+    fn existing(entry: &'a MemberSpec, facts: &'a HostFacts) -> Option<Self> {
         let mut values = facts.settings()?;
         values.extend(tls_defaults::for_sides_without_tls(entry, &values));
         values.extend(variables(entry));
