@@ -123,7 +123,9 @@ impl InterruptedPlan {
         if self.is_between_hosts() {
             return !self.plan.limits.allow_outage;
         }
-        self.rest().first().is_some_and(|step| step.op().changes_members())
+        self.rest().first().is_some_and(|step| {
+            step.op().changes_members() || self.plan.is_first_start_of_learner(step)
+        })
     }
 
     /// Whether a `new` plan does the work that is left, in the same order.
