@@ -30,12 +30,13 @@ pub(crate) fn refusal(plan: &Plan, file: &TopologyFile, recording: &Recording) -
         return None;
     }
 
-    let refusal =
-        needs_backup(from, to)
-            .help(HintPremise::OtherGoal.say(
+    let refusal = needs_backup(from, to)
+        .help(
+            HintPremise::OtherGoal.say(
                 "to save a backup before the first step, set `policy.backupDir` to a directory",
-            ))
-            .help("if you have your own backup, set `policy.backup: none`");
+            ),
+        )
+        .help(HintTask::WaiveBackup.say("if you have your own backup, set `policy.backup: none`"));
     if recording.live.down().next().is_none() {
         return Some(refusal);
     }

@@ -166,6 +166,7 @@ pub fn life(seed: u64) -> (Story, Vec<Errand>) {
                 // It draws no number, so that the other seeds keep their stories.
                 Policy::Refresh => drifts,
                 Policy::AllowOutage => seed >= REAL_SEEDS && seed.is_multiple_of(OUTAGES_BY_POLICY),
+                Policy::NoBackup => false,
                 Policy::NoPutAside => seed >= REAL_SEEDS && seed % 7 == 3,
                 Policy::SmallDisks => seed >= REAL_SEEDS && seed % 7 == 5,
                 _ => rng.u8(..4) == 0,

@@ -257,7 +257,8 @@ impl Life {
                 self.cluster_id,
                 self.passes_endpoints,
                 self.world.next_misdeed,
-                self.world.is_data_dir_named
+                self.world.is_data_dir_named,
+                &self.site.policies,
             )
         )
     }

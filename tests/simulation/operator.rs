@@ -145,6 +145,11 @@ impl Life {
         self.topology = Rc::new(load(&self.file, &self.site));
     }
 
+    pub fn waive_backup(&mut self) {
+        self.site.policies.push(Policy::NoBackup);
+        self.topology = Rc::new(load(&self.file, &self.site));
+    }
+
     pub fn edit(&mut self, file: &File) {
         if *file == self.file {
             return;

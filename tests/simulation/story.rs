@@ -139,6 +139,8 @@ pub enum Policy {
     NoPutAside,
     /// No host has room for a new member beside the old data.
     SmallDisks,
+    /// The file has `backup: none`. Only a hint leads to that.
+    NoBackup,
 }
 
 /// What the topology file asks for.

@@ -87,6 +87,8 @@ pub enum HintTask {
     DeleteIds,
     SetDataDir,
     AddPutAside,
+    /// Set `policy.backup: none`.
+    WaiveBackup,
     /// List exactly the members that the cluster has.
     ListMembers,
     /// Like `ListMembers`, and with the running version.

@@ -81,7 +81,7 @@ fn site(rng: &mut Rng) -> Site {
 
     let has = |policy: &Policy| match policy {
         Policy::Refresh => reads_hosts,
-        Policy::NoPutAside | Policy::SmallDisks => false,
+        Policy::NoPutAside | Policy::SmallDisks | Policy::NoBackup => false,
         _ => rng.u8(..5) == 0,
     };
     Site {

@@ -67,7 +67,7 @@ fn site(rng: &mut Rng) -> Site {
     let hooks = Vec::from_iter(rng.bool().then_some(HookKind::Drain));
     let has = |policy: &Policy| match policy {
         Policy::Refresh => true,
-        Policy::NoPutAside | Policy::SmallDisks => false,
+        Policy::NoPutAside | Policy::SmallDisks | Policy::NoBackup => false,
         _ => rng.u8(..5) == 0,
     };
     Site {

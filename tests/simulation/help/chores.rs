@@ -39,6 +39,7 @@ pub(super) enum Chore {
     PassEndpoints,
     NameDataDir,
     AddPutAside,
+    WaiveBackup,
 }
 
 impl Reader<'_> {
@@ -169,6 +170,7 @@ impl Life {
                 host.defects.remove(&defect);
                 host.has_larger_disk |= defect == FaultKind::FullDisk;
             }
+            Chore::WaiveBackup => self.waive_backup(),
             Chore::AddPutAside => self.add_put_aside(),
             Chore::DeleteForce(host) => {
                 self.world

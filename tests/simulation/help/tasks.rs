@@ -72,6 +72,7 @@ impl Reader<'_> {
             }
             HintTask::DeleteIds => chores([Chore::ForgetClusterId]),
             HintTask::SetDataDir => chores([Chore::NameDataDir]),
+            HintTask::WaiveBackup => chores([Chore::WaiveBackup]),
             HintTask::AddPutAside => chores([Chore::AddPutAside]),
             HintTask::ListMembers => {
                 edit(self.entries_as_they_are().map(|members| File { members, ..file }))

@@ -98,7 +98,9 @@ pub(super) fn load_over_ssh(file: &File, site: &Site) -> Topology {
 }
 
 fn load_with(file: &File, site: &Site, driver: &str) -> Topology {
-    let backup = if site.policies.contains(&Policy::Backup) { ", backupDir: backups" } else { "" };
+    let backup = [(Policy::Backup, ", backupDir: backups"), (Policy::NoBackup, ", backup: none")];
+    let backup = backup.iter().filter(|(policy, _)| site.policies.contains(policy));
+    let backup: String = backup.map(|(_, field)| *field).collect();
     let env = [(QUOTA, file.quota_bytes()), (HEARTBEAT, file.heartbeat)].into_iter();
     let env = env.filter_map(|(setting, value)| Some(format!("{setting}: \"{}\"", value?)));
     // A run that ends the quorum cannot release its lock, and the revert must outlast that lease.

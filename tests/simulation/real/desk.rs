@@ -222,6 +222,7 @@ impl RealLife {
         });
         let policies = site.policies.iter().map(|policy| match policy {
             Policy::Backup => ", backupDir: backups",
+            Policy::NoBackup => ", backup: none",
             Policy::WipeRemoved => ", wipeRemoved: true",
             Policy::AllowOutage => ", allowOutage: true",
             Policy::Refresh => unreachable!("real servers have no ssh"),

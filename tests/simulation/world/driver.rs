@@ -369,7 +369,8 @@ pub fn settings(job: &Job, host: &Host, site: &Site) -> Settings {
         heartbeat: number(HEARTBEAT),
         initial_cluster: listed.map(|(name, url)| (name.into(), Urls::observed(&[url]))).collect(),
         token: is_new.then(|| all.get("ETCD_INITIAL_CLUSTER_TOKEN").cloned().unwrap_or_default()),
-        forces_new_cluster: host.stored.as_ref().is_some_and(|stored| stored.forces_new_cluster),
+        forces_new_cluster: keeps_others
+            && host.stored.as_ref().is_some_and(|stored| stored.forces_new_cluster),
     }
 }
 
