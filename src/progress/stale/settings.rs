@@ -1,6 +1,7 @@
 //! A plan is stale if a host's settings have changed: `apply` writes the approved settings, and no others.
 
 use crate::base::finding::{Code, Finding};
+use crate::base::help::HintTask;
 use crate::cluster::observation::Observation;
 use crate::etcd_config::StoredSetting;
 use crate::evidence::databases::quota_setting;
@@ -62,7 +63,10 @@ pub(crate) fn still_to_write(
     let (member, host) = (&job.member, &job.place().host);
     let message =
         format!("the settings of {member} on `{host}` have changed since the plan was made");
-    Err(Code::StalePlan.refusal(message).details(surprises).help("plan again"))
+    Err(Code::StalePlan
+        .refusal(message)
+        .details(surprises)
+        .help(HintTask::Repeat.say("plan again")))
 }
 
 /// Refuses a plan that would lower a quota that someone else has raised since the plan was made.
@@ -84,5 +88,7 @@ pub(crate) fn check_quotas(plan: &Plan, now: &Observation) -> Result<(), Finding
     });
 
     let message = "this plan would lower a quota that was raised since";
-    raised.map_or(Ok(()), |it| Err(Code::StalePlan.refusal(message).detail(it).help("plan again")))
+    raised.map_or(Ok(()), |it| {
+        Err(Code::StalePlan.refusal(message).detail(it).help(HintTask::Repeat.say("plan again")))
+    })
 }
