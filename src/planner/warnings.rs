@@ -13,7 +13,7 @@ use crate::evidence::hosts::MemberSites;
 use crate::plan::diff::{Change, ChangeKind};
 use crate::plan::{Plan, Step, listening, quotas};
 use crate::plan_checks::invalid_settings;
-use crate::planner::procedures::change::downgrade::members_first;
+use crate::planner::procedures::change::downgrade::{is_cancelled_by_file, members_first};
 use crate::safety::{known_bugs_of_target, troubles, unfinished_apply};
 use crate::topology::DataPolicy;
 
@@ -62,7 +62,7 @@ fn of_cluster(plan: &Plan, hosts: Option<&MemberSites>) -> Vec<Finding> {
             lasting.disturbances.remove(&(*alarm).into());
         }
     }
-    if plan.controls_downgrade() || plan.downgrade().is_some() {
+    if plan.controls_downgrade() || plan.downgrade().is_some() || is_cancelled_by_file(plan) {
         lasting.disturbances.remove(&Disturbance::Downgrade);
     }
     warnings.extend(members_first(plan, troubles(&lasting)).into_iter().map(Finding::into_warning));

@@ -13,6 +13,7 @@ use crate::cluster::observation::{Disturbance, Observation};
 use crate::cluster::op::Op;
 use crate::evidence::installs::InstallRecords;
 use crate::plan::diff::ChangeKind;
+use crate::plan::purpose::PlanPurpose;
 use crate::plan::{Plan, Step};
 use crate::planner::order::outside_the_graph::{OrderingReasons, splice};
 use crate::planner::order::steps_of_a_change::Sequence;
@@ -31,6 +32,11 @@ pub(super) fn first_step(plan: &Plan, may_enable: bool) -> Option<Op> {
     // If it is enabled already, the step only waits until the members have converted their data.
     let is_needed = can_downgrade(plan.base.version?, wanted) && can_downgrade(newest, wanted);
     (is_needed && (may_enable || is_enabled)).then_some(Op::EnableDowngrade { to: wanted })
+}
+
+/// Whether the file asks to cancel the enabled downgrade. That holds for a refused plan too, which has no steps.
+pub(crate) fn is_cancelled_by_file(plan: &Plan) -> bool {
+    plan.purpose() == PlanPurpose::Change && first_step(plan, false) == Some(Op::CancelDowngrade)
 }
 
 /// Returns the cluster as it will be after the step `first`. The other steps are planned against that state.
