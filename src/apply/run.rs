@@ -234,6 +234,7 @@ impl<'p> Run<'p> {
         let cluster = &assumed_health::for_step(&self.plan, step, cluster, &observed.recording);
         stale::health::check_lost_members(&self.plan, self.done(), cluster)?;
         judge(cluster, &wanted, evidence, &self.plan.limits)?;
+        self.plan.check_move_can_finish(&wanted, cluster)?;
         stale::health::check_margin(step, &wanted, cluster)?;
         Ok(RunDecision::Perform(action.clone()))
     }

@@ -3,8 +3,11 @@
 use std::collections::BTreeSet;
 
 use crate::base::finding::Finding;
+use crate::cluster::action::Action;
 use crate::cluster::member::Name;
+use crate::cluster::model::ClusterModel;
 use crate::cluster::observation::{LiveMember, Observation};
+use crate::cluster::op::Op;
 use crate::evidence::comparison::{Comparison, DataGroup, Divergence};
 use crate::evidence::links::BrokenLink;
 use crate::evidence::recording::{Evidence, Recording};
@@ -75,9 +78,37 @@ impl Plan {
         findings.retain(|finding| codes.insert(finding.code.clone()));
         findings
     }
+
+    /// Refuses to stop a running member for a move, if an alarm would then block the change of its peer URLs. The
+    /// member would stay down on both hosts.
+    pub(crate) fn check_move_can_finish(
+        &self,
+        action: &Action,
+        now: &ClusterModel,
+    ) -> Result<(), Vec<Finding>> {
+        let runs = now.members.get(&action.member).is_some_and(|member| member.health.may_run());
+        if !matches!(action.op(), Op::Stop { .. }) || !runs || now.disturbances.is_empty() {
+            return Ok(());
+        }
+
+        let later = self.steps.iter().zip(&self.stages).skip_while(|(it, _)| it.action != *action);
+        let mut own = later.filter(|(step, _)| step.action.member == action.member);
+        let Some((update, planned)) =
+            own.find(|(step, _)| matches!(step.op(), Op::UpdatePeerUrls { .. }))
+        else {
+            return Ok(());
+        };
+        let then = ClusterModel { disturbances: now.disturbances.clone(), ..planned.clone() };
+        judge(&then, &update.action, &self.planned_evidence(), &self.limits).map(drop)
+    }
 }
 
 impl Plan {
+    /// Returns the evidence for the safety rules that the plan itself contains: the trusted data.
+    pub(crate) fn planned_evidence(&self) -> NamedEvidence {
+        NamedEvidence { trust: self.planned_trust(), ..NamedEvidence::default() }
+    }
+
     /// Which members' data was trusted when the plan was made.
     pub(crate) fn planned_trust(&self) -> DataTrust {
         let Some(divergence) = &self.requires.divergence else { return DataTrust::default() };

@@ -16,7 +16,7 @@ use crate::plan_checks::invalid_settings;
 use crate::planner::inputs::Planner;
 use crate::planner::procedures::restart_outage;
 use crate::planner::situation::Situation;
-use crate::safety::{Limits, NamedEvidence, missed_floor};
+use crate::safety::{Limits, missed_floor};
 use crate::topology::TopologyFile;
 
 /// A plan under construction. This is the only form in which a plan can be edited.
@@ -115,11 +115,6 @@ impl PlanDraft {
         let warnings = permit(findings)?;
         self.warn(warnings);
         Ok(())
-    }
-
-    /// Returns the evidence for the safety rules that the plan itself contains: the trusted data.
-    pub(super) fn planned_evidence(&self) -> NamedEvidence {
-        NamedEvidence { trust: self.planned_trust(), ..NamedEvidence::default() }
     }
 
     /// Drops all steps, and puts the refusals before the other findings.
