@@ -182,7 +182,7 @@ fn was_shown(plan: &Plan, write: &TlsWrite) -> bool {
 }
 
 /// Whether the member cannot run without this write.
-fn is_vital(hosts: &MemberSites, write: &TlsWrite) -> bool {
+pub(crate) fn is_vital(hosts: &MemberSites, write: &TlsWrite) -> bool {
     use ReasonToIssue::{Expired, Missing, OtherKey};
     matches!(reason(write), Some(Missing | OtherKey | Expired)) || is_absent(hosts, write)
 }

@@ -1,9 +1,9 @@
-//! Keeps the rest of an interrupted change to the renewals that were reviewed with it.
+//! Keeps the rest of an interrupted change to the TLS files that were reviewed with it.
 //!
-//! A repair leaves renewals out, and time makes others due. With those, the rest would be more than its `changeID` covers.
+//! A repair leaves some files out, and time makes others due. With those, the rest would be more than its `changeID` covers.
 
 use crate::cluster::op::Op;
-use crate::evidence::hosts::{HostSection, MemberSites, ReasonToIssue, TlsWrite};
+use crate::evidence::hosts::{HostSection, MemberSites, TlsWrite};
 use crate::evidence::intent::Intent;
 use crate::evidence::recording::Recording;
 use crate::host_checks::preflight::{self, PreflightResult};
@@ -20,13 +20,12 @@ pub(super) fn review(plan: &Plan, recording: &Recording, hosts: &MemberSites) ->
     };
 
     let stays = |write: &&TlsWrite| {
-        !can_wait(write)
+        tls_files::is_vital(hosts, write)
             || plan.prepares(&write.member)
             || intent.scopes.iter().any(|scope| scope.effects.contains(&write.effect()))
     };
     let tls: Vec<_> = whole.tls.iter().filter(stays).cloned().collect();
-    // A restart for a certificate would be in vain without it.
-    if tls.len() == whole.tls.len() || !tls_files::restarts(plan, hosts).is_empty() {
+    if tls.len() == whole.tls.len() || restarts_only_for_files(plan, hosts) {
         return whole;
     }
     left.hosts = Some(HostSection { sites: hosts.clone(), tls, ..HostSection::default() });
@@ -41,7 +40,8 @@ fn is_rest_of(intent: &Intent, plan: &Plan) -> bool {
     !plan.steps.is_empty() && intent.is_for(&plan.topology) && plan.steps.iter().all(was_planned)
 }
 
-fn can_wait(write: &TlsWrite) -> bool {
-    use ReasonToIssue::{Age, LacksName, OtherIssuer};
-    write.certificate().is_some_and(|new| matches!(new.reason, Age | LacksName | OtherIssuer))
+/// Whether a member restarts for its TLS files alone. That would be in vain without them.
+fn restarts_only_for_files(plan: &Plan, hosts: &MemberSites) -> bool {
+    let reasons = tls_files::restarts(plan, hosts);
+    plan.changes.iter().any(|it| reasons.get(&it.member).is_some_and(|reason| it.reason == *reason))
 }
