@@ -79,7 +79,10 @@ fn interrupted_or_new(
     // The operator asks for a different change, or the cluster no longer fits the interrupted plan.
     let Some(interrupted) = InterruptedPlan::rebuild(intent, now, &new.topology, asked, draft_for)
     else {
-        return instead(new);
+        // The new plan would replace a member for the second time.
+        let left = asked.without_replacing(&repeated_replace::done(&new.topology, now));
+        let rest = left.map(|left| draft_for(now, &left, None));
+        return instead(rest.filter(|rest| !rest.is_refused()).unwrap_or(new));
     };
     // The interrupted plan would only wait for the lock. A new plan says how to regain the quorum.
     if now.live.leader.is_none() && interrupted.needs_leader() {
@@ -117,8 +120,9 @@ fn interrupted_or_new(
     if interrupted.needs_other_order() {
         return instead(draft_for(now, &interrupted.with_restarts_left(asked), None));
     }
-    // The interrupted plan would revert settings that the hosts have contradicted since.
-    let is_contradicted = new.settings_base().is_some_and(|base| !base.corrected.is_empty());
+    // The interrupted plan would revert settings that the hosts have contradicted since. It reverts none of a new member.
+    let mut corrected = new.settings_base().into_iter().flat_map(|base| &base.corrected);
+    let is_contradicted = corrected.any(|id| interrupted.plan.base.member(*id).is_some());
     // The alarm would keep the interrupted plan from ever being recorded as finished.
     let must_disarm = !new.is_refused() && new.disarms_corruption();
     if is_contradicted || must_disarm || interrupted.has_unrecorded_start(&new, asked) {

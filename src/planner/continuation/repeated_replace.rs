@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use crate::cluster::member::{Health, Name, Role};
 use crate::cluster::observation::{Disturbance, LiveMember, Observation};
 use crate::cluster::op::Op;
+use crate::evidence::intent::Intent;
 use crate::evidence::recording::Recording;
 use crate::plan::diff::pair::fits;
 use crate::planner::request::ChangeRequest;
@@ -19,26 +20,42 @@ pub(super) fn has_failed(new: &LiveMember, now: &Observation) -> bool {
     is_full || matches!(new.health, Health::Dead | Health::Corrupt)
 }
 
-/// Returns the `--replace` names for which the unfinished apply of this file had no old member to replace. Names whose
-/// new member has failed are left out.
+/// Returns the `--replace` names for which the unfinished apply of this file had no old member to replace.
 pub(super) fn without_effect(topology: &Topology, now: &Recording) -> BTreeSet<Name> {
+    sound_names(topology, now, |intent, entry| old_member(intent, entry).is_none())
+}
+
+/// Returns the `--replace` names whose old member the unfinished apply of this file has removed.
+pub(super) fn done(topology: &Topology, now: &Recording) -> BTreeSet<Name> {
+    sound_names(topology, now, |intent, entry| {
+        old_member(intent, entry).is_some_and(|old| now.live.member(old.id).is_none())
+    })
+}
+
+/// Returns the chosen `--replace` names of the unfinished apply of this file, except those whose new member has failed.
+fn sound_names(
+    topology: &Topology,
+    now: &Recording,
+    is_chosen: impl Fn(&Intent, &MemberSpec) -> bool,
+) -> BTreeSet<Name> {
     let intent = now.evidence.intent.as_ref();
     let Some(intent) = intent.filter(|intent| intent.is_for(topology)) else {
         return BTreeSet::new();
     };
 
-    let is_replaced = |entry: &MemberSpec| {
-        let mut own = intent.steps.iter().filter(|step| step.member == entry.name);
-        own.any(|step| matches!(step.op(), Op::AddLearner { .. }))
-            && intent.base.members.iter().any(|old| fits(entry, old))
-    };
     let is_broken = |entry: &MemberSpec| {
         now.live.members.iter().any(|new| fits(entry, new) && has_failed(new, &now.live))
     };
-
     let named = intent.replace.iter().filter_map(|name| topology.member(name));
-    let idle = named.filter(|entry| !is_replaced(entry) && !is_broken(entry));
-    idle.map(|entry| entry.name.clone()).collect()
+    let chosen = named.filter(|entry| is_chosen(intent, entry) && !is_broken(entry));
+    chosen.map(|entry| entry.name.clone()).collect()
+}
+
+/// Returns the member that the intent replaces with a new one for this entry.
+fn old_member<'a>(intent: &'a Intent, entry: &MemberSpec) -> Option<&'a LiveMember> {
+    let mut own = intent.steps.iter().filter(|step| step.member == entry.name);
+    let joins = own.any(|step| matches!(step.op(), Op::AddLearner { .. }));
+    intent.base.members.iter().find(|old| joins && fits(entry, old))
 }
 
 impl ChangeRequest {
