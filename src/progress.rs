@@ -27,6 +27,7 @@ use crate::cluster::quorum::Standing;
 use crate::evidence::intent::Intent;
 use crate::plan::Plan;
 use crate::plan::assumed_health;
+use crate::plan::diff::{Change, ChangeKind};
 
 /// The progress of a run: the last observation, and the completed actions that etcd does not show.
 ///
@@ -163,10 +164,7 @@ impl Plan {
             && observation.cluster_id == self.base.cluster_id
             && self.goal().id != observation.cluster_id
             && !self.has_dropped_others(observation.members.iter().map(|member| member.id));
-        // If the new cluster begins on a former member's host, only its entry as a nameless learner shows that.
-        let is_former = |member: &LiveMember| {
-            self.is_former(member) || (member.role == Role::Learner && member.name.is_none())
-        };
+        let is_former = |member: &LiveMember| self.is_former(member) || self.is_former_seed(member);
         let is_lacking = |member: &&LiveMember| {
             is_replaced
                 && observation.member(member.id).is_none()
@@ -176,5 +174,14 @@ impl Plan {
         let lacking: Vec<_> = self.base.members.iter().filter(is_lacking).cloned().collect();
         observation.members.extend(lacking);
         observation
+    }
+
+    /// Whether a restore begins the new cluster on the host of this former member. The plan lists such a member as a
+    /// nameless learner.
+    fn is_former_seed(&self, member: &LiveMember) -> bool {
+        let is_seed = |change: &Change| {
+            change.kind == ChangeKind::Restart && change.member_id == Some(member.id)
+        };
+        member.role == Role::Learner && member.name.is_none() && self.changes.iter().any(is_seed)
     }
 }
