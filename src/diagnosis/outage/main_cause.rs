@@ -329,9 +329,9 @@ impl MemberOnHost<'_> {
             .scheme_fault()
             .or_else(|| with(FailureCause::Certificates))
             .or_else(|| with(FailureCause::Names))
-            .or_else(|| self.listener_fault().filter(|it| it.cause == FailureCause::Address))
-            .or_else(|| with(FailureCause::Network))
             .or_else(|| self.listener_fault())
+            .or_else(|| with(FailureCause::Network))
+            .or_else(|| self.firewall_fault())
             .or_else(|| self.open_files_fault())
             .or_else(|| with(FailureCause::FullDisk))
             .or_else(|| with(FailureCause::UnwritableDisk))?;
@@ -384,53 +384,55 @@ impl MemberOnHost<'_> {
         None
     }
 
-    /// Detects an advertised URL on which the running etcd does not listen, or at which its peers are refused.
+    /// Detects an advertised URL on which the running etcd does not listen.
     ///
     /// The checks before a start miss this, because they expect connections to the member to be refused.
     fn listener_fault(&self) -> Option<MemberFault> {
-        let facts = self.facts;
-        let member = self.job.live.as_ref()?;
-        let own = || facts.readiness.listeners.iter().filter(|listener| facts.is_own(listener));
-        if facts.process.is_none() || own().next().is_none() {
-            return None;
-        }
-
+        let (facts, member) = (self.facts, self.listening_member()?);
         let is_unheard = |url: &&Url| {
+            let mut own = facts.readiness.listeners.iter().filter(|it| facts.is_own(it));
             facts.machine.has_address(url.host())
                 && !url.is_socket()
-                && !own().any(|listener| {
+                && !own.any(|listener| {
                     occupies_port(listener, url)
                         || (url.has_host_name() && url.port() == Some(listener.port))
                 })
         };
-        let is_refused = |url: &&Url| {
+
+        let for_peers = self.refused_peer_url().filter(is_unheard);
+        let for_clients = member.client_urls.first().filter(|_| member.endpoint.is_none());
+        let (url, setting) = match for_peers {
+            Some(url) => (url, "ETCD_LISTEN_PEER_URLS"),
+            None => (for_clients.filter(is_unheard)?, "ETCD_LISTEN_CLIENT_URLS"),
+        };
+        let evidence = self.at_host(&format!("etcd does not listen on `{url}`"));
+        let fault = MemberFault::new(FailureCause::Address, vec![evidence]);
+        Some(fault.repaired_by(Hint::new(format!("add that URL to `{setting}`")).on_host()))
+    }
+
+    /// Detects a peer URL that refuses the peers. Only valid if [`Self::listener_fault`] has found nothing.
+    fn firewall_fault(&self) -> Option<MemberFault> {
+        let url = self.refused_peer_url()?;
+        let evidence =
+            self.at_host(&format!("etcd listens on `{url}`, but its peers are refused there"));
+        let fault = MemberFault::new(FailureCause::Network, vec![evidence]);
+        Some(fault.repaired_by("check the firewalls between the hosts"))
+    }
+
+    /// The member, if its etcd runs and has opened a port.
+    fn listening_member(&self) -> Option<&LiveMember> {
+        let facts = self.facts;
+        let listens = facts.readiness.listeners.iter().any(|listener| facts.is_own(listener));
+        self.job.live.as_ref().filter(|_| facts.process.is_some() && listens)
+    }
+
+    /// The first peer URL of a listening member at which a peer was refused.
+    fn refused_peer_url(&self) -> Option<&Url> {
+        self.listening_member()?.peer_urls.iter().find(|url| {
             let mut attempts =
                 self.peers.iter().map(|(_, peer)| peer.readiness.reach.get(url.authority()));
             attempts.any(|how| how == Some(&PeerReachability::Refused))
-        };
-
-        let missing_listener = |url: &Url, setting: &str| {
-            let evidence = self.at_host(&format!("etcd does not listen on `{url}`"));
-            MemberFault::new(FailureCause::Address, vec![evidence])
-                .repaired_by(Hint::new(format!("add that URL to `{setting}`")).on_host())
-        };
-
-        let refused = member.peer_urls.iter().find(is_refused);
-        if let Some(url) = refused.filter(is_unheard) {
-            return Some(missing_listener(url, "ETCD_LISTEN_PEER_URLS"));
-        }
-        if member.endpoint.is_none()
-            && let Some(url) = member.client_urls.first().filter(is_unheard)
-        {
-            return Some(missing_listener(url, "ETCD_LISTEN_CLIENT_URLS"));
-        }
-
-        let evidence = self
-            .at_host(&format!("etcd listens on `{}`, but its peers are refused there", refused?));
-        Some(
-            MemberFault::new(FailureCause::Network, vec![evidence])
-                .repaired_by("check the firewalls between the hosts"),
-        )
+        })
     }
 
     /// Derives the fault from the state and the log of the last start. Used if the host shows no obstacle.

@@ -282,8 +282,8 @@ fn failed_connection<'a>(
     let runs = |to: &str| is_listed(to) && needed().any(|member| is_at(&member.peer_urls, to));
     let is_own = |to: &str| start.job.entry.iter().any(|entry| is_at(&entry.peer_urls, to));
 
-    // A peer that has moved its listener still connects to this member. If this one is down, only its start leaves a
-    // voter to spare for the repair of that peer. If all peers refuse it, the cause is more likely a firewall.
+    // An unhealthy member may start although a peer refuses it, as long as another accepts it. That peer probably listens
+    // on the wrong port, and can be restarted only once this member is back. If all peers refuse, suspect a firewall.
     let reach = &start.facts.readiness.reach;
     let is_repair = start.occasion == StartTrigger::AsPlanned
         && !start.job.is_new()
