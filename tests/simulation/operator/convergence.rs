@@ -64,10 +64,10 @@ impl Life {
             .steps
             .iter()
             .any(|step| matches!(step.action.op.kind(), StepKind::AddLearner | StepKind::Remove));
-        self.require(
-            next.applyable || !by_record.applyable || !changes_members,
-            "a refresh blocks a change of members",
-        );
+        if !next.applyable && by_record.applyable && changes_members {
+            self.tell(|| next.findings.iter().map(|it| it.to_string() + "\n").collect());
+            self.require(false, "a refresh blocks a change of members");
+        }
         // Only a host shows that a restart of an unfinished apply is done, if no run has seen that.
         let spares_restart = self.world.last_apply().is_some_and(|last| last["finished"] == false)
             && by_record.steps.iter().any(|step| {

@@ -3,6 +3,7 @@
 use std::rc::Rc;
 
 use etcdplan::internal::{Plan, PlanPurpose, Step, StepKind, Topology, check_is_expected};
+use serde_json::json;
 
 use crate::help::continuation;
 use crate::laws::Exemption;
@@ -86,8 +87,16 @@ impl Life {
             let given = review.topology.host.env.get(setting);
             let wanted = in_effect(setting, given);
             let Some((then, now)) = has(&review.world).zip(has(&self.world)) else { continue };
+            // A continued plan shows the old values from before its first run.
+            let plan = json!(review.plan);
+            let shown = plan["requires"]["syncSettings"]["given"][id.to_string()][setting].as_str();
+            let was_shown = shown.is_some_and(|it| in_effect(setting, Some(&it.to_owned())) == now);
             // An id covers the recorded old value, which an edit on a host does not change.
-            if now != then && now != wanted && ![now, then].contains(&DRIFTED_HEARTBEAT) {
+            if !was_shown
+                && now != then
+                && now != wanted
+                && ![now, then].contains(&DRIFTED_HEARTBEAT)
+            {
                 let is_recorded = [&review.world, &self.world]
                     .iter()
                     .any(|world| world.recorded(setting).contains_key(&id));

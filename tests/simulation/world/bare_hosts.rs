@@ -54,6 +54,7 @@ impl World {
             Misdeed::ReplacesBinaries => {
                 for peer in peers {
                     let host = self.host(peer);
+                    host.put_binary_back();
                     let old = host.installed;
                     host.installed = if old > *MINORS.start() { old - 1 } else { old + 1 };
                     host.replaced_binary = Some((old, host.installed));

@@ -352,7 +352,9 @@ pub fn settings(job: &Job, host: &Host, site: &Site) -> Settings {
     let keeps_others = site.driver == Driver::Exec || site.refreshes();
     let all = job.settings();
     let urls = |name: &str| Urls::observed(&[&all[name]]);
-    let is_new = all["ETCD_INITIAL_CLUSTER_STATE"] == "new";
+    // Over ssh, a restored member starts with `existing`, so that it cannot begin an empty cluster later.
+    let is_new = all["ETCD_INITIAL_CLUSTER_STATE"] == "new"
+        && !(site.refreshes() && matches!(job.kind, JobKind::Restore { .. }));
     let listed = all["ETCD_INITIAL_CLUSTER"].split(',').filter_map(|member| member.split_once('='));
     let number = |setting| match (all.get(setting), &host.stored) {
         (None, Some(stored)) if keeps_others && !job.is_new() => stored.get(setting),
@@ -653,6 +655,10 @@ impl HostOperations for Machines {
 
     async fn old_data(&self, wipe: &Job) -> OldData {
         self.0.with(|State { world, site, .. }| {
+            // The `ssh` driver reads nothing here: its probe has the free space.
+            if site.refreshes() {
+                return OldData::default();
+            }
             let host = world.host(host_number(&wipe.place().host));
             let is_small = site.policies.contains(&Policy::SmallDisks) && !host.has_larger_disk;
             let free_space = is_small.then(|| ("/data".to_owned(), 1));
