@@ -79,10 +79,9 @@ fn interrupted_or_new(
     // The operator asks for a different change, or the cluster no longer fits the interrupted plan.
     let Some(interrupted) = InterruptedPlan::rebuild(intent, now, &new.topology, asked, draft_for)
     else {
-        // The new plan would replace a member for the second time.
+        // Even so, a repeated `--replace` must not remove the new member too.
         let left = asked.without_replacing(&repeated_replace::done(&new.topology, now));
-        let rest = left.map(|left| draft_for(now, &left, None));
-        return instead(rest.filter(|rest| !rest.is_refused()).unwrap_or(new));
+        return instead(left.map_or(new, |left| draft_for(now, &left, None)));
     };
     // The interrupted plan would only wait for the lock. A new plan says how to regain the quorum.
     if now.live.leader.is_none() && interrupted.needs_leader() {
@@ -108,7 +107,7 @@ fn interrupted_or_new(
     if !new.is_refused() && interrupted.has_same_rest_as(&new) {
         return (new, None);
     }
-    // The interrupted plan begins without a quorum, so its checks would take the members that have joined for strangers.
+    // The interrupted plan lists no members, so its checks would report those that have joined as removed.
     if is_bootstrap(&interrupted.plan) {
         return instead(new);
     }
@@ -120,7 +119,7 @@ fn interrupted_or_new(
     if interrupted.needs_other_order() {
         return instead(draft_for(now, &interrupted.with_restarts_left(asked), None));
     }
-    // The interrupted plan would revert settings that the hosts have contradicted since. It reverts none of a new member.
+    // The interrupted plan would revert settings that the hosts have contradicted since. A new member has no reverts.
     let mut corrected = new.settings_base().into_iter().flat_map(|base| &base.corrected);
     let is_contradicted = corrected.any(|id| interrupted.plan.base.member(*id).is_some());
     // The alarm would keep the interrupted plan from ever being recorded as finished.

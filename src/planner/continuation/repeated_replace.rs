@@ -22,33 +22,31 @@ pub(super) fn has_failed(new: &LiveMember, now: &Observation) -> bool {
 
 /// Returns the `--replace` names for which the unfinished apply of this file had no old member to replace.
 pub(super) fn without_effect(topology: &Topology, now: &Recording) -> BTreeSet<Name> {
-    sound_names(topology, now, |intent, entry| old_member(intent, entry).is_none())
+    names_where(topology, now, |intent, entry| {
+        intent.is_for(topology) && old_member(intent, entry).is_none()
+    })
 }
 
-/// Returns the `--replace` names whose old member the unfinished apply of this file has removed.
+/// Returns the `--replace` names whose old member the unfinished apply has removed. The file may have been edited since.
 pub(super) fn done(topology: &Topology, now: &Recording) -> BTreeSet<Name> {
-    sound_names(topology, now, |intent, entry| {
+    names_where(topology, now, |intent, entry| {
         old_member(intent, entry).is_some_and(|old| now.live.member(old.id).is_none())
     })
 }
 
-/// Returns the chosen `--replace` names of the unfinished apply of this file, except those whose new member has failed.
-fn sound_names(
+/// Filters the `--replace` names of the unfinished apply. A name whose new member has failed is always left out.
+fn names_where(
     topology: &Topology,
     now: &Recording,
-    is_chosen: impl Fn(&Intent, &MemberSpec) -> bool,
+    condition: impl Fn(&Intent, &MemberSpec) -> bool,
 ) -> BTreeSet<Name> {
-    let intent = now.evidence.intent.as_ref();
-    let Some(intent) = intent.filter(|intent| intent.is_for(topology)) else {
-        return BTreeSet::new();
-    };
-
+    let Some(intent) = &now.evidence.intent else { return BTreeSet::new() };
     let is_broken = |entry: &MemberSpec| {
         now.live.members.iter().any(|new| fits(entry, new) && has_failed(new, &now.live))
     };
     let named = intent.replace.iter().filter_map(|name| topology.member(name));
-    let chosen = named.filter(|entry| is_chosen(intent, entry) && !is_broken(entry));
-    chosen.map(|entry| entry.name.clone()).collect()
+    let matching = named.filter(|entry| condition(intent, entry) && !is_broken(entry));
+    matching.map(|entry| entry.name.clone()).collect()
 }
 
 /// Returns the member that the intent replaces with a new one for this entry.
