@@ -6,7 +6,7 @@ use crate::base::finding::Finding;
 use crate::cluster::action::Action;
 use crate::cluster::member::Name;
 use crate::cluster::model::ClusterModel;
-use crate::cluster::observation::{LiveMember, Observation};
+use crate::cluster::observation::{Disturbance, LiveMember, Observation};
 use crate::cluster::op::Op;
 use crate::evidence::comparison::{Comparison, DataGroup, Divergence};
 use crate::evidence::links::BrokenLink;
@@ -79,15 +79,18 @@ impl Plan {
         findings
     }
 
-    /// Refuses to stop a running member for a move, if an alarm would then block the change of its peer URLs. The
-    /// member would stay down on both hosts.
+    /// Refuses to stop a member or to move its data, if an alarm would then block the change of its peer URLs. The
+    /// member could start on neither host.
     pub(crate) fn check_move_can_finish(
         &self,
         action: &Action,
         now: &ClusterModel,
     ) -> Result<(), Vec<Finding>> {
-        let runs = now.members.get(&action.member).is_some_and(|member| member.health.may_run());
-        if !matches!(action.op(), Op::Stop { .. }) || !runs || now.disturbances.is_empty() {
+        let begins_move = matches!(action.op(), Op::Stop { .. } | Op::MoveData { .. });
+        let mut disturbances = now.disturbances.clone();
+        // An election ends by itself.
+        disturbances.remove(&Disturbance::Election);
+        if !begins_move || disturbances.is_empty() {
             return Ok(());
         }
 
@@ -98,7 +101,7 @@ impl Plan {
         else {
             return Ok(());
         };
-        let then = ClusterModel { disturbances: now.disturbances.clone(), ..planned.clone() };
+        let then = ClusterModel { disturbances, ..planned.clone() };
         judge(&then, &update.action, &self.planned_evidence(), &self.limits).map(drop)
     }
 }
