@@ -320,7 +320,7 @@ impl<'a> ClusterTls<'a> {
         Self { leaving: all.iter().filter_map(member).collect(), ..self }
     }
 
-    /// Adds the survivor of a recovery if an earlier one has renamed its data. It is not new, and yet has no data in place.
+    /// Adds the survivor of a recovery if an earlier recovery has renamed its data. Otherwise it would pass for a new member.
     fn with_renamed_survivor(mut self, plan: &Plan, hosts: &'a MemberSites) -> Self {
         let is_from_log = |step: &&Step| matches!(step.op(), Op::Restore { from: Origin::Log, .. });
         let survivor = plan.steps.iter().find(is_from_log).and_then(|step| {

@@ -40,7 +40,7 @@ fn is_rest_of(intent: &Intent, plan: &Plan) -> bool {
     !plan.steps.is_empty() && intent.is_for(&plan.topology) && plan.steps.iter().all(was_planned)
 }
 
-/// Whether a member restarts for its TLS files alone. That would be in vain without them.
+/// Whether a member restarts only to load new TLS files, which must then be written.
 fn restarts_only_for_files(plan: &Plan, hosts: &MemberSites) -> bool {
     let reasons = tls_files::restarts(plan, hosts);
     plan.changes.iter().any(|it| reasons.get(&it.member).is_some_and(|reason| it.reason == *reason))

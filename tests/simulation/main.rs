@@ -33,6 +33,7 @@ mod real;
 mod reboots;
 mod recoveries;
 mod repairs;
+mod repeated_commands;
 mod reverts;
 mod scene;
 #[path = "../shared/shared.rs"]
