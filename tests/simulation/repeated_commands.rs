@@ -10,6 +10,10 @@ fn a_member_is_replaced_only_once() {
     for (meanwhile, shown) in [
         ("", "restart m1"),
         (edit, "restart m1"),
+        (
+            &format!("{edit}apply --replace m3 --until 1\n{}", edit.replace("180", "200")),
+            "restart m1",
+        ),
         ("crash 2\n", "restarting m1 would lose quorum"),
         ("days 310\n", "first renew the members' expired certificates"),
     ] {

@@ -20,21 +20,20 @@ pub(super) fn has_failed(new: &LiveMember, now: &Observation) -> bool {
     is_full || matches!(new.health, Health::Dead | Health::Corrupt)
 }
 
-/// Returns the `--replace` names for which the unfinished apply of this file had no old member to replace.
+/// Returns the `--replace` names for which the unfinished apply had no old member to replace.
 pub(super) fn without_effect(topology: &Topology, now: &Recording) -> BTreeSet<Name> {
-    names_where(topology, now, |intent, entry| {
-        intent.is_for(topology) && old_member(intent, entry).is_none()
-    })
+    names_where(topology, now, |intent, entry| old_member(intent, entry).is_none())
 }
 
-/// Returns the `--replace` names whose old member the unfinished apply has removed. The file may have been edited since.
+/// Returns the `--replace` names whose old member the unfinished apply has removed.
 pub(super) fn done(topology: &Topology, now: &Recording) -> BTreeSet<Name> {
     names_where(topology, now, |intent, entry| {
         old_member(intent, entry).is_some_and(|old| now.live.member(old.id).is_none())
     })
 }
 
-/// Filters the `--replace` names of the unfinished apply. A name whose new member has failed is always left out.
+/// Filters the `--replace` names of the unfinished apply, even if the file has been edited since. A name whose new member
+/// has failed is always left out.
 fn names_where(
     topology: &Topology,
     now: &Recording,
