@@ -42,6 +42,11 @@ pub trait RunEnvironment {
         async { Ok(AfterAuxiliaryTasks::Ready) }
     }
 
+    /// Does any planned work that may end the wait for a blocked step, such as renewing an expired certificate.
+    fn get_ready_to_wait(&mut self) -> impl Future<Output = Result<AfterAuxiliaryTasks, Finding>> {
+        async { Ok(AfterAuxiliaryTasks::Ready) }
+    }
+
     /// Performs an action, which is safe to repeat. Only the next observation shows the outcome: after *not yet*
     /// the action may still take effect; after any other error it will not, even if retried.
     fn act(&mut self, action: &Action) -> impl Future<Output = Result<(), Finding>>;
@@ -84,6 +89,7 @@ pub async fn run_plan(
             Next::End(Err(why)) if has_quorum && is_stop_by_until(why) => {
                 world.get_ready_to_end().await
             }
+            Next::Wait(_, why) if has_quorum && !why.is_empty() => world.get_ready_to_wait().await,
             Next::End(Err(_)) | Next::Wait(..) => Ok(AfterAuxiliaryTasks::Ready),
         };
         has_watched = auxiliary == Ok(AfterAuxiliaryTasks::Watched);

@@ -283,6 +283,10 @@ impl<B: Backend, O: Operator + Send> RunEnvironment for ApplySession<'_, B, O> {
         self.do_auxiliary_tasks(RunPhase::BeforeSuccess).await
     }
 
+    async fn get_ready_to_wait(&mut self) -> Result<AfterAuxiliaryTasks, Finding> {
+        Box::pin(self.renew_next_expired()).await
+    }
+
     async fn act(&mut self, action: &Action) -> Result<(), Finding> {
         self.auxiliary.evidence.forget_start();
         self.auxiliary.prepare.just_prepared.clear();

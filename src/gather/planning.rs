@@ -6,7 +6,6 @@ use crate::backend::{Etcd, HostOperations};
 use crate::base::finding::{Code, Finding};
 use crate::base::help::Hint;
 use crate::base::json;
-use crate::cluster::member::Health;
 use crate::cluster::observation::Observation;
 use crate::evidence::hosts::{MemberSites, ProbeScope};
 use crate::evidence::recording::Recording;
@@ -144,19 +143,10 @@ impl<E: Etcd, H: HostOperations> Gatherer<'_, E, H> {
 
     /// Returns the facts of the hosts if `made` cannot be performed, and the members' certificates may be why.
     async fn hosts_if_tls_may_block(&self, made: &PlanResult) -> Option<MemberSites> {
-        let recording = &self.gathered.recording;
-        // A continued plan shows the cluster as it was, and would wait for a member that has gone silent since.
-        let has_lost_a_member = |plan: &Plan| {
-            let mut silent =
-                recording.live.members.iter().filter(|it| it.health == Health::Unknown);
-            silent
-                .any(|now| plan.base.member(now.id).is_some_and(|it| it.health == Health::Healthy))
-        };
         let can_run = made.as_ref().is_ok_and(|plan| {
-            plan.applyable
-                && (plan.base.leader.is_some() || !plan.steps.is_empty())
-                && !has_lost_a_member(plan)
+            plan.applyable && (plan.base.leader.is_some() || !plan.steps.is_empty())
         });
+        let recording = &self.gathered.recording;
         if can_run || self.file.tls.is_none() {
             return None;
         }

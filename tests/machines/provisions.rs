@@ -135,6 +135,22 @@ fn renew(applies: Applies, members: [usize; 3]) {
     assert_eq!(untouched(), before);
 }
 
+/// The learner cannot catch up until its certificate is renewed, so the renewal must not wait for the next step.
+fn renew_learner() {
+    println!("== a learner whose peer certificate has expired is renewed and promoted");
+    let learner = leader(&[1, 2, 3]) % 3 + 1;
+    let replace = format!("--replace h{learner}");
+    operator::apply(&format!("{replace} --until 5"), 0);
+
+    let [_, peer] = CERTIFICATES;
+    fs::write(desk().join("own.crt"), run(learner, &format!("cat {peer}"))).unwrap();
+    write(learner, peer, &signed("own.crt", "old.crt", "../ca.key", "-1"));
+    run(learner, "systemctl restart --no-block etcd");
+
+    operator::apply(&replace, 0).mentions(&["has expired", "renewed"]);
+    assert_members(&[1, 2, 3]);
+}
+
 fn rotate(applies: Applies, members: [usize; 3]) {
     let set_authorities = |ca: &str, trust: &[&str]| {
         edit(|topology| {
@@ -245,6 +261,9 @@ pub(crate) fn from_http(_: &Layout) {
     writers.verify(&[1, 2, 3]);
     cluster::use_https(false);
     assert!(cluster::etcdctl(1, &["get", "a", "--command-timeout", "1s"]).is_none());
+
+    cluster::use_https(true);
+    renew_learner();
 }
 
 /// A second cluster on the hosts of the first, with its own unit and paths, and one key for both certificates.

@@ -11,12 +11,13 @@ use futures_util::future::join_all;
 use crate::apply::Event;
 use crate::apply::operator::Operator;
 use crate::apply::run::interrupted;
-use crate::apply::run_loop::RunEnvironment as _;
+use crate::apply::run_loop::{AfterAuxiliaryTasks, RunEnvironment as _};
 use crate::apply::session::ApplySession;
 use crate::backend::{Backend, Etcd as _, HostOperations as _};
 use crate::base::finding::{Code, Finding};
 use crate::base::help::HintTask;
 use crate::base::text::listed;
+use crate::evidence::hosts::TlsWrite;
 use crate::host_checks::tls_files::url_that_shows;
 use crate::plan::provisioning::{Provided, Provision};
 
@@ -58,6 +59,19 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
                 .help("the old files are beside the new ones, as `.NAME.previous`")
                 .help(HintTask::Repeat.say("once that is resolved, run the same command again"))
         })
+    }
+
+    /// Renews the next member with an expired certificate, if there is one, although the first step is not safe yet.
+    /// That certificate may be what keeps the member from becoming healthy.
+    pub(super) async fn renew_next_expired(&mut self) -> Result<AfterAuxiliaryTasks, Finding> {
+        let renewals = &mut self.auxiliary.renewals;
+        let has_expired = |it: &Provision| it.tls.iter().any(TlsWrite::replaces_expired);
+        let Some(index) = renewals.iter().position(has_expired) else {
+            return Ok(AfterAuxiliaryTasks::Ready);
+        };
+        renewals.swap(0, index);
+        self.renew_next().await?;
+        Ok(AfterAuxiliaryTasks::ObserveAgain)
     }
 
     /// Performs a plan that only renews expired certificates, and gives the members time to find each other.

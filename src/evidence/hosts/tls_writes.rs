@@ -134,6 +134,11 @@ impl TlsWrite {
         Some(&certificate.key_path)
     }
 
+    /// Whether the write replaces a certificate that has expired.
+    pub(crate) fn replaces_expired(&self) -> bool {
+        self.certificate().is_some_and(|new| new.reason == ReasonToIssue::Expired)
+    }
+
     /// Names the write among the effects that a `changeID` covers.
     pub(crate) fn effect(&self) -> String {
         format!("{EFFECT}{} of {}", self.path, self.member)

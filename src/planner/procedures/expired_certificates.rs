@@ -1,7 +1,7 @@
 //! The plan that only renews expired certificates. They keep every client out, so it needs no answer from the cluster.
 
 use crate::base::finding::{Code, Finding};
-use crate::evidence::hosts::{HostSection, MemberSites, ReasonToIssue};
+use crate::evidence::hosts::{HostSection, MemberSites};
 use crate::evidence::recording::Recording;
 use crate::host_checks::tls_files::{self, TlsReview};
 use crate::plan::Plan;
@@ -14,10 +14,7 @@ pub(crate) fn plan(file: &TopologyFile, recording: &Recording, hosts: MemberSite
     let mut draft = PlanDraft::new(file, &recording.live);
     draft.begin(PlanPurpose::Renewal);
     let TlsReview { writes, findings, .. } = tls_files::review(&draft, &hosts);
-    writes
-        .iter()
-        .filter_map(|write| write.certificate())
-        .find(|it| it.reason == ReasonToIssue::Expired)?;
+    writes.iter().find(|write| write.replaces_expired())?;
 
     draft.add(check_cluster(file, &hosts));
     draft.add(findings);
