@@ -207,7 +207,7 @@ fn hosts_that_are_off_are_lost_only_if_the_operator_says_so() {
     };
     let mut one = recorded("debian.stopped");
     switch_off(&mut one, 2);
-    assert!(problems(&one).contains("power the host on; if it is gone permanently"));
+    assert!(problems(&one).contains("power on the host of h2; if it is gone permanently"));
 
     let mut two = recorded("debian.all-stopped");
     (2..=3).for_each(|host| switch_off(&mut two, host));

@@ -11,6 +11,7 @@ use crate::base::help::{
 };
 use crate::base::text::{Text, listed};
 use crate::base::url::Scheme;
+use crate::cluster::member::Name;
 use crate::diagnosis::outage::projected_cluster::ProjectedCluster;
 use crate::diagnosis::outage::{DiagnosedHost, MemberFault};
 use crate::evidence::certificates::AFTER_THE_CA;
@@ -68,8 +69,12 @@ impl RemedyPlanner<'_> {
             _ if place.probed.is_none() && place.is_unstarted() => {
                 finding.help.push(
                     HintPremise::HostIsLeft
-                        .say("if that address is right, make its host reachable")
-                        .asks(HintTask::PowerOn),
+                        .say(format!(
+                            "if that address is right, make {} reachable",
+                            hosts_of(&names(group))
+                        ))
+                        .asks(HintTask::PowerOn)
+                        .about(names(group)),
                 );
                 self.add_removal(
                     finding,
@@ -125,7 +130,10 @@ impl RemedyPlanner<'_> {
         let below = if is_last { String::new() } else { format!(" with {BELOW}") };
         let step = once_serving(is_serving, &format!("{edit}apply the file"));
         let words = format!("{}{below}", step.text().as_str());
-        let finish = |mut hint: Hint| {
+        // The finding of a split has the remedies of all hosts, so each hint names its own.
+        let hosts = hosts_of(&names(group));
+        let finish = |hint: Hint| {
+            let mut hint = hint.about(names(group));
             hint.premises.extend_from_slice(&step.premises);
             hint.tasks.extend(needs_edit.then_some(HintTask::ReplaceHost));
             // Only the operator knows the new host.
@@ -137,15 +145,17 @@ impl RemedyPlanner<'_> {
         };
 
         if group.iter().all(|(_, fault)| fault.cause == FailureCause::UnseenHost) {
+            let one = if group.len() == 1 { "it" } else { "one" };
             let hint = HintPremise::HostStaysOff
-                .say(format!("power the host on; if it is gone permanently, {words}"));
+                .say(format!("power on {hosts}; if {one} is gone permanently, {words}"));
             return then(finding, later, finish(hint));
         }
         then(finding, later, HintPremise::Later.say("run this command again"));
+        let verb = if group.len() == 1 { "is" } else { "are" };
         later.offer(
             finding,
             finish(
-                Hint::alternative("if the host is gone permanently")
+                Hint::alternative(format!("if {hosts} {verb} gone permanently"))
                     .provided(HintPremise::Gone(Vec::new()))
                     .say(words),
             ),
@@ -314,11 +324,7 @@ impl RemedyPlanner<'_> {
         if !off.is_empty() {
             finding.help.push(
                 HintTask::PowerOn
-                    .say(format!(
-                        "power on the {} of {}, if you can",
-                        if off.len() == 1 { "host" } else { "hosts" },
-                        listed(&off)
-                    ))
+                    .say(format!("power on {}, if you can", hosts_of(&off)))
                     .about(&off),
             );
         }
@@ -488,6 +494,16 @@ pub(super) fn apply(
 ) -> HintCommand {
     HintSubcommand::Apply
         .with(faults.iter().map(|(place, _)| flag(HintMembers::named([&place.name]))))
+}
+
+fn names<'a>(group: &HostFaultSlice<'a>) -> Vec<&'a Name> {
+    group.iter().map(|(place, _)| &place.name).collect()
+}
+
+/// Returns "the host of m1", or "the hosts of m1 and m2".
+fn hosts_of(members: &[&Name]) -> String {
+    let hosts = if members.len() == 1 { "host" } else { "hosts" };
+    format!("the {hosts} of {}", listed(members))
 }
 
 const fn them<T>(members: &[T]) -> &'static str {
