@@ -139,12 +139,11 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// Checks the tracked members for crashes, and updates how long each has been healthy. `began` is when the last
     /// observation began.
     pub(super) async fn check_changed_members(&mut self, began: Duration, was_answered: bool) {
-        // A later apply may have restarted members on purpose. The run ends as stale anyway.
-        if self.progress.last_observation.apply_since(&self.plan.base, &self.plan.plan_id).is_some()
-        {
-            return;
+        // A later apply may have restarted members on purpose. The run then ends as stale, unless all its steps are done.
+        let later = self.progress.last_observation.apply_since(&self.plan.base, &self.plan.plan_id);
+        if later.is_none() {
+            self.track_new_processes().await;
         }
-        self.track_new_processes().await;
 
         let live = &self.progress.last_observation;
         let now = self.now();
@@ -155,6 +154,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             let status = tracked.process.check(member, self.backend).await;
             if let ProcessStatus::Crashed(crash) = status
                 && changed.failed.is_none()
+                && later.is_none()
             {
                 let why = tracked.process.explain(crash, self.plan, live, self.backend).await;
                 changed.failed = Some(FailedMember { name: self.plan.name(member), why });
