@@ -125,7 +125,7 @@ struct CommandRecord {
     started_before_blow: Option<MemberId>,
     /// Whether the alarm was active when the command began.
     had_alarm: bool,
-    /// Whether every member served then, how many had the poison, and how often it had killed one.
+    /// Whether every member served and could be reached then, how many had the poison, and how often it had killed one.
     was_healthy: bool,
     poisoned: usize,
     crashes: u32,
@@ -185,7 +185,7 @@ impl Judge {
         self.command = CommandRecord {
             had_alarm,
             was_locked: world.newest().is_some_and(|replica| replica.lock.is_some()),
-            was_healthy: world.is_healthy(),
+            was_healthy: world.is_healthy() && members(world).all(listens_where_listed),
             poisoned: bad_changes::poisoned_members(world),
             crashes: bad_changes::crashes(world),
             defects,
@@ -300,4 +300,8 @@ impl fmt::Display for Breach {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: {}", self.law, self.how)
     }
+}
+
+fn listens_where_listed((member, host): (&ListedMember, &Host)) -> bool {
+    host.process.as_ref().is_some_and(|process| process.settings.peer_urls == member.peer_urls)
 }
