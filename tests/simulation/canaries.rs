@@ -114,6 +114,23 @@ fn a_crash_after_the_last_step_fails_the_run() {
 }
 
 #[test]
+fn a_crash_fails_the_run_of_a_saved_plan_whose_steps_are_done() {
+    let story = "cluster m1 m2 m3 version=3.6 heartbeat=166 poison=setting/loops/8\n\
+                 file m1 m2 m3 m4 m5 version=3.6 heartbeat=166\nplan\napply-saved 0\n\
+                 apply --restart m4,m1 --until 1\napply-saved 0";
+    let story: Story = story.parse().unwrap();
+    let (again, earlier) = story.lines.split_last().unwrap();
+    let mut life = Life::new(&story);
+    (1..=5).for_each(|host| life.world.host(host).poisoning.is_immune = true);
+    earlier.iter().for_each(|line| life.live(line));
+
+    life.world.host(4).poisoning.is_immune = false;
+    life.live(again);
+    let (_, output) = life.last.unwrap();
+    assert!(output.findings.iter().any(|it| it.code == "E0456"), "{output:?}");
+}
+
+#[test]
 fn a_retry_without_steps_still_reports_rejected_writes() {
     for hooks in ["", " hooks=drain"] {
         let printed = last_output(&format!(

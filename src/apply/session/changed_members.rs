@@ -14,7 +14,7 @@ use crate::backend::Backend;
 use crate::base::finding::Finding;
 use crate::cluster::action::Action;
 use crate::cluster::member::{Health, MemberId, Name};
-use crate::cluster::observation::LiveMember;
+use crate::cluster::observation::{LastApply, LiveMember};
 use crate::plan::Step;
 use crate::plan::job::Job;
 
@@ -45,6 +45,8 @@ pub(super) enum StartedWith {
 #[derive(Debug)]
 pub(super) struct TrackedMember {
     pub process: ServingProcess,
+    /// The cluster's record of the last apply when the tracking began.
+    last_apply: Option<LastApply>,
     pub write_check: WriteCheck,
     pub healthy: HealthStreak,
     pub healthy_as_leader: HealthStreak,
@@ -129,6 +131,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         let process = ServingProcess::identify(job, member, self.backend).await;
         let tracked = TrackedMember {
             process,
+            last_apply: live.last_apply.clone(),
             write_check: WriteCheck::Due,
             healthy: HealthStreak::default(),
             healthy_as_leader: HealthStreak::default(),
@@ -139,7 +142,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// Checks the tracked members for crashes, and updates how long each has been healthy. `began` is when the last
     /// observation began.
     pub(super) async fn check_changed_members(&mut self, began: Duration, was_answered: bool) {
-        // A later apply may have restarted members on purpose. The run then ends as stale, unless all its steps are done.
+        // After a later apply, the run ends as stale, unless all its steps are done.
         let later = self.progress.last_observation.apply_since(&self.plan.base, &self.plan.plan_id);
         if later.is_none() {
             self.track_new_processes().await;
@@ -152,9 +155,11 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         for member in &live.members {
             let Some(tracked) = changed.tracked.get_mut(&member.id) else { continue };
             let status = tracked.process.check(member, self.backend).await;
+            // An apply that has run meanwhile may have restarted the member on purpose.
+            let may_be_intended = later.is_some() && live.last_apply != tracked.last_apply;
             if let ProcessStatus::Crashed(crash) = status
                 && changed.failed.is_none()
-                && later.is_none()
+                && !may_be_intended
             {
                 let why = tracked.process.explain(crash, self.plan, live, self.backend).await;
                 changed.failed = Some(FailedMember { name: self.plan.name(member), why });
