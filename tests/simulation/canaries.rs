@@ -122,7 +122,9 @@ fn a_crash_fails_the_run_of_a_saved_plan_whose_steps_are_done() {
     let (again, earlier) = story.lines.split_last().unwrap();
     let mut life = Life::new(&story);
     (1..=5).for_each(|host| life.world.host(host).poisoning.is_immune = true);
-    earlier.iter().for_each(|line| life.live(line));
+    for line in earlier {
+        life.live(line);
+    }
 
     life.world.host(4).poisoning.is_immune = false;
     life.live(again);
