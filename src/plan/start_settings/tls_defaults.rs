@@ -6,6 +6,10 @@ use crate::evidence::hosts::variables;
 use crate::plan::start_settings::urls;
 use crate::topology::{MemberSpec, TlsSide};
 
+/// The DNS name that marks a certificate as a member's. It is the same in every cluster, so that no rename can lock a
+/// peer out, and no host can have a name under `.invalid` (RFC 2606).
+pub(crate) const MEMBER_MARKER: &str = "member.etcdplan.invalid";
+
 const FOLDER: &str = "/etc/etcd/pki";
 
 /// Returns the settings to add to the `present` ones of a start. `own` has those of its host and its peer.
