@@ -1,4 +1,4 @@
-# A tag such as v0.8.0 runs the tests, then publishes the archives for both architectures, and their checksums.
+# A tag such as v0.9.0 runs the tests, then publishes the archives for both architectures, and their checksums.
 name: release
 on:
   push:
