@@ -3,6 +3,7 @@
 //! This crate is a program, and has no stable Rust API. The README leads to the manual, and
 //! `docs/internals/architecture.md` describes how the program is built.
 
+mod access;
 #[warn(clippy::wildcard_enum_match_arm, reason = "a forgotten case can cost a quorum")]
 mod apply;
 #[warn(clippy::wildcard_enum_match_arm, reason = "a forgotten case can cost a quorum")]

@@ -21,7 +21,7 @@ mod moves;
 mod observe;
 mod preparations;
 mod prepare_hook;
-mod provisions;
+pub(super) mod provisions;
 mod reboot;
 mod settings;
 mod skipped_restarts;
@@ -284,7 +284,7 @@ impl<B: Backend, O: Operator + Send> RunEnvironment for ApplySession<'_, B, O> {
     }
 
     async fn get_ready_to_wait(&mut self) -> Result<AfterAuxiliaryTasks, Finding> {
-        Box::pin(self.renew_next_expired()).await
+        Box::pin(self.repair_next()).await
     }
 
     async fn act(&mut self, action: &Action) -> Result<(), Finding> {
@@ -375,8 +375,9 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// Runs the plan, then finishes the hooks and API servers, records the result and releases the lock.
     async fn run(&mut self, options: RunOptions) -> Result<(), Vec<Finding>> {
         self.backend.write_journal(JournalLine::Begin(&self.etcd.holder(), self.plan))?;
+        Box::pin(self.record_tls()).await;
         if self.plan.purpose() == PlanPurpose::Renewal {
-            return Box::pin(self.renew_expired()).await;
+            return Box::pin(self.repair_certificates()).await;
         }
         self.read_outage().await?;
 

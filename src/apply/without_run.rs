@@ -6,6 +6,7 @@ use std::sync::Arc;
 use crate::apply::ending::is_healthy;
 use crate::apply::expected_change_id::was_reviewed_without_hosts;
 use crate::apply::session::SessionFlags;
+use crate::apply::session::provisions::store_lone_records;
 use crate::backend::keys::deferred::{self, DeferredWrites};
 use crate::backend::keys::last_apply::{self, ApplyAuthor, ApplyStateToRecord};
 use crate::backend::{Etcd, HostOperations, Lease as _, WriteError};
@@ -90,6 +91,15 @@ pub(super) async fn end_without_run(
         return Some(Exit::Refused);
     }
 
+    if let Some(section) = &plan.hosts
+        && let Err(line) = Box::pin(store_lone_records(section, hosts)).await
+    {
+        say(line);
+    }
+    let is_renewal_left = plan.requires().renews_by_age
+        && plan.findings.iter().any(|finding| finding.is(Code::RenewalLeftOut));
+    let done = if is_renewal_left { Exit::Partial } else { Exit::Done };
+
     // Unfinished upkeep must not hold a pipeline up.
     let is_manual_change = expected.is_none() && matches!(task, Some(PlanTask::Change(_)));
     let leaves_work = plan.has(Caveat::LeavesEarlierWork)
@@ -111,7 +121,7 @@ pub(super) async fn end_without_run(
     };
 
     if update.is_none() && DeferredWrites::load(&**cluster, &plan.base).keys().next().is_none() {
-        return Some(Exit::Done);
+        return Some(done);
     }
 
     let author = ApplyAuthor { by: cluster.holder(), ci: flags.ci.clone() };
@@ -132,7 +142,7 @@ pub(super) async fn end_without_run(
     } else if has_new_name {
         say(format!("Recorded the cluster's name, `{}`.", plan.topology.cluster.name).into());
     }
-    Some(Exit::Done)
+    Some(done)
 }
 
 /// Whether the hosts show that kubespray manages them, and the cluster has not recorded that yet.

@@ -58,6 +58,11 @@ pub(crate) fn date(seconds: i64) -> String {
     humantime::format_rfc3339_seconds(SystemTime::UNIX_EPOCH + since).to_string()
 }
 
+/// Like [`date`], without the time of day.
+pub(crate) fn day(seconds: i64) -> String {
+    date(seconds).chars().take_while(|character| *character != 'T').collect()
+}
+
 /// Formats a measured time for display: `0.4 ms`, `220 ms`, `5.0 s`.
 pub(crate) fn latency(time: Duration) -> String {
     let milliseconds = time.as_secs_f64() * 1000.0;

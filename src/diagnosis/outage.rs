@@ -8,6 +8,7 @@ mod dead_end;
 mod differences;
 mod fault;
 mod first_start;
+mod invalid_certificates;
 mod last_words;
 mod log_patterns;
 mod main_cause;
@@ -122,9 +123,12 @@ impl HostEvidence {
         let crash_loops = outage.report_crash_loops(&mut faults);
         replaced_ca::name_changed_ca(&mut faults);
 
+        let (certificate_repair, repaired) = outage.certificate_repair(&mut faults).unzip();
+        waiting.extend(repaired.into_iter().flatten());
+
         // A replaced CA also explains why the members that have already loaded it do not serve, and keeps out any
         // member that is started.
-        let replaced_ca = outage.replaced_ca(&faults);
+        let replaced_ca = outage.replaced_ca(&faults).filter(|_| certificate_repair.is_none());
         let is_ca_outage = replaced_ca.is_some() && !faults.is_empty();
         if is_ca_outage {
             waiting.extend(faults.extract_if(.., |(_, fault)| fault.is_vague()));
@@ -137,6 +141,7 @@ impl HostEvidence {
             .filter_map(|(place, _)| Some(place.member.as_ref()?.id))
             .collect();
         let has_a_cause = is_ca_outage
+            || certificate_repair.is_some()
             || !crash_loops.is_empty()
             || faults.iter().any(|(_, fault)| !fault.is_vague());
 
@@ -153,8 +158,9 @@ impl HostEvidence {
 
         // If no member answers and no cause is known, the fault may well be this client's.
         let is_quiet = |place: &&DiagnosedHost<'_>| {
+            let is_repaired = certificate_repair.iter().any(|it| it.members.contains(&place.name));
             (outage.live.is_none() && !has_a_cause)
-                || faults.iter().all(|(other, _)| other.site != place.site)
+                || (!is_repaired && faults.iter().all(|(other, _)| other.site != place.site))
         };
         risks.extend(outage.risks(&outage.places.iter().filter(is_quiet).collect::<Vec<_>>()));
         risks.extend(outage.missing_member());
@@ -172,7 +178,8 @@ impl HostEvidence {
             Some(found) => risks.insert(0, found.finding),
             None => {}
         }
-        incidents.splice(0..0, outage.unused_data());
+        risks.extend(outage.expired_on_hosts().filter(|_| certificate_repair.is_none()));
+        incidents.splice(0..0, outage.unused_data().into_iter().chain(certificate_repair));
 
         let is_calm = incidents.is_empty() && !risks.iter().any(super::needs_action);
         risks.extend(outage.differences(is_calm));

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::base::amount::{date, seconds};
+use crate::base::amount::{date, day, seconds};
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, StockHint};
 use crate::base::json::is_default;
@@ -23,8 +23,8 @@ pub(crate) const WARNING_DAYS: i64 = 30;
 
 /// The hint for an expired CA. Running members keep the CA file that they loaded at startup, so they would reject a
 /// member that is restarted alone.
-pub(crate) const AFTER_THE_CA: &str =
-    "put a new CA and its certificates on all hosts, then manually restart all members at once";
+pub(crate) const AFTER_THE_CA: &str = "name a renewed or new CA in the file's `tls`, and run `apply --allow-outage`; \
+    without `tls`, put it and its certificates on all hosts, then manually restart all members at once";
 
 /// The certificates found in TLS handshakes and local files. An absent value is unknown.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -312,8 +312,7 @@ fn warning(group: &[&CertificateInUse], live: &Observation, now: i64) -> Option<
         }
     };
 
-    let day: String =
-        date(first.validity.expires).chars().take_while(|character| *character != 'T').collect();
+    let day = day(first.validity.expires);
     let finding = match first.validity.days_left(now) {
         ..0 => Code::CertificateExpired.warning(format!("{what} expired on {day}")),
         0 => Code::CertificateExpiresSoon.warning(format!("{what} expires on {day}, within a day")),

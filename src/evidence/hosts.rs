@@ -1,12 +1,14 @@
 //! What was found on the hosts. Plans and recordings may have this evidence. It contains no
 //! secret, no file content and no digest of a file.
 
+mod access_changes;
 mod api_certificate;
 pub(crate) mod api_server;
 mod boot;
 mod certificate;
 mod changed_files;
 mod changes;
+mod clocks;
 mod container;
 mod crashes;
 mod differences;
@@ -28,6 +30,7 @@ mod selinux;
 mod stored_members;
 pub(crate) mod supervisor;
 mod tls_files;
+mod tls_records;
 mod tls_writes;
 mod unpublished;
 
@@ -39,11 +42,13 @@ use crate::base::text::Text;
 use crate::base::version::Version;
 use crate::cluster::member::{MemberId, Name};
 
+pub(crate) use access_changes::{AccessChange, AccessOutcome};
 pub(crate) use api_server::{ApiReadiness, ApiServer, ControlPlane};
 pub(crate) use boot::BootFacts;
 pub(crate) use certificate::{Certificate, CertificateParty};
 pub(crate) use changed_files::{RejectedClient, UntrustedAuthority, read_only_at_start};
 pub(crate) use changes::{MemberChanges, SettingChange};
+pub use clocks::Clocks;
 pub(crate) use container::{
     ComposeServiceRef, Container, ContainerRecreation, StandaloneContainer, UnsupportedContainer,
 };
@@ -71,6 +76,7 @@ pub(crate) use selinux::{FileAccess, Selinux, SelinuxDenial};
 pub(crate) use stored_members::{StoredCluster, StoredMembers, advertised_client_urls};
 pub(crate) use supervisor::{EtcdStarter, Kubelet, ManifestState, SupervisingUnit, Supervisor};
 pub(crate) use tls_files::{CertificateFile, TlsFiles};
+pub(crate) use tls_records::{TlsRecord, TlsRecordWrite};
 pub(crate) use tls_writes::{
     CertificateSubject, CertifiedKey, NewAuthorities, NewCertificate, ReasonToIssue, TlsContent,
     TlsWrite,
@@ -137,6 +143,15 @@ pub struct HostSection {
     /// The certificates and CA files that `apply` writes for the file's `tls` section.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) tls: Vec<TlsWrite>,
+    /// What `apply` records on the hosts about the CAs and names of that section, even if it changes nothing else.
+    #[serde(rename = "tlsRecords", default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) tls_records: Vec<TlsRecordWrite>,
+    /// The members that restart all at once after their files are written, because their CA has expired.
+    #[serde(rename = "jointRestarts", default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) joint_restarts: Vec<Name>,
+    /// Who gains or loses access.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) access: Vec<AccessChange>,
 }
 
 /// The software that one member's host gets.
@@ -170,6 +185,11 @@ impl MemberSites {
 
     pub(crate) fn of_member(&self, id: MemberId) -> Option<&MemberSite> {
         self.0.iter().find(|site| site.member_id == Some(id))
+    }
+
+    /// Returns `None` if no host has shown a plausible time.
+    pub(crate) fn clocks(&self) -> Option<Clocks> {
+        Clocks::of(self.0.iter().filter_map(|site| site.facts().ok()?.readiness.time).collect())
     }
 
     /// Whether etcd has crashed on any of the hosts.

@@ -32,7 +32,7 @@ async fn add_provisions(check: &mut HostCheck, plan: &Plan, hosts: &impl HostOpe
         .into_iter()
         .map(async |query| (query.clone(), hosts.read_installation(query).await));
 
-    match Provisions::new(&needs, &join_all(answers).await.into_iter().collect()) {
+    match Provisions::new(&needs, &join_all(answers).await.into_iter().collect(), section) {
         Ok(provisions) => check.provisions = provisions,
         Err(refusals) => return check.findings.extend(refusals),
     }

@@ -48,6 +48,10 @@ pub(crate) async fn left_undone(
         return left;
     }
 
+    // Only a handshake shows that a renewal is due on a host that cannot be read.
+    if file.topology.tls.is_some() {
+        now.evidence.certificates = cluster.fresh_certificates(&now.live, file.topology).await;
+    }
     now.evidence.hosts = host_facts(file.hosts, &now, &ProbeScope::Changes([].into())).await;
     find(file.topology, &now, request)
 }
@@ -62,11 +66,14 @@ fn has_seen_all_hosts(plan: &Plan) -> bool {
         && (plan.requires().prepare.is_empty() || plan.provisions_new_hosts())
 }
 
-/// Returns what the plan saw on the hosts whose members it does not start. The run has verified each start.
+/// Returns what the plan saw on the hosts that it leaves alone. The run has verified each start and each new certificate.
 fn unchanged_hosts(plan: &Plan) -> MemberSites {
     let mut sites = plan.sites().cloned().unwrap_or_default();
     sites.0.retain(|site| {
-        site.entry.iter().all(|name| plan.steps_of(name).all(|it| !it.op().applies_settings()))
+        site.entry.iter().all(|name| {
+            plan.steps_of(name).all(|it| !it.op().applies_settings())
+                && plan.tls_writes().iter().all(|write| write.member != *name)
+        })
     });
     sites
 }

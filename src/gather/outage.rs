@@ -55,8 +55,14 @@ pub(super) fn hint_for_start(plan: &Plan) -> Option<Hint> {
 }
 
 pub(super) fn hint_to_renew(renewal: &Plan) -> Hint {
-    let hint =
-        Hint::new("first renew the members' expired certificates").run(HintSubcommand::Apply);
+    let needs_outage = renewal.findings.iter().any(|it| it.is(Code::ExpiredCaNeedsOutage));
+    let hint = if needs_outage || !renewal.joint_restarts().is_empty() {
+        HintPremise::Confirmed
+            .say("first replace the expired CA, which restarts all members at once")
+            .run(HintSubcommand::Apply.with([HintFlag::AllowOutage]))
+    } else {
+        Hint::new("first renew the members' certificates").run(HintSubcommand::Apply)
+    };
     if renewal.applyable { hint.planned() } else { hint.unchecked() }
 }
 

@@ -21,7 +21,7 @@ use crate::plan::Plan;
 use crate::planner::plan_or_fetch::{
     Decision, EvidenceFlags, EvidenceKind, Gathered, MissingEvidence,
 };
-use crate::planner::procedures::expired_certificates;
+use crate::planner::procedures::certificate_repair;
 use crate::planner::repairs;
 use crate::planner::request::{DriftMode, PlanRequest, PlanTask};
 use crate::planner::situation::Situation;
@@ -46,7 +46,7 @@ pub async fn plan_live(
 
     let (recording, silence) = match observed {
         Ok(recording) => (recording, None),
-        // Expired certificates may be why the cluster cannot be observed.
+        // Its certificates may be why the cluster cannot be observed.
         Err(why) if is_no_answer(&why) || file.tls.is_some() => {
             (without_answer(cluster), Some(why))
         }
@@ -60,8 +60,8 @@ pub async fn plan_live(
         if let Some(jump) = tls_files::jump_to_https(file, &sites).filter(|_| made.is_err()) {
             return Err(jump.into());
         }
-        if let Some(renewal) = expired_certificates::plan(file, &planning.gathered.recording, sites)
-        {
+        let live = &planning.gathered.recording.live;
+        if let Some(renewal) = certificate_repair::plan(file, live, sites, request.allow_outage) {
             let check_of_made = planning.last_check.clone();
             let renewal = Box::pin(planning.with_check(renewal)).await;
             if request.is_plain_change() {
@@ -144,7 +144,11 @@ impl<E: Etcd, H: HostOperations> Gatherer<'_, E, H> {
     /// Returns the facts of the hosts if `made` cannot be performed, and the members' certificates may be why.
     async fn hosts_if_tls_may_block(&self, made: &PlanResult) -> Option<MemberSites> {
         let can_run = made.as_ref().is_ok_and(|plan| {
-            plan.applyable && (plan.base.leader.is_some() || !plan.steps.is_empty())
+            // A plan without steps restarts nobody, so it cannot replace an expired CA.
+            let is_stuck =
+                || plan.sites().is_some_and(|it| tls_files::has_expired_ca(self.file, it));
+            plan.applyable
+                && (!plan.steps.is_empty() || (plan.base.leader.is_some() && !is_stuck()))
         });
         let recording = &self.gathered.recording;
         if can_run || self.file.tls.is_none() {

@@ -4,6 +4,7 @@
 //! A learner that is added but cannot start blocks the next change. So all problems are found before the first
 //! step, and reported together.
 
+mod access;
 mod bystanders;
 pub(crate) mod compare_discarded_data;
 mod control_plane;
@@ -37,8 +38,8 @@ use crate::cluster::survey::same_beginning;
 use crate::etcd_config::SettingValues;
 use crate::evidence::databases::{QUOTA, quota_setting};
 use crate::evidence::hosts::{
-    ControlPlane, DataState, HostFacts, HostReadiness, HostSection, MemberChanges, MemberSite,
-    MemberSites, SettingChange, TlsWrite, UnpreparedHost, unchecked,
+    AccessChange, ControlPlane, DataState, HostFacts, HostReadiness, HostSection, MemberChanges,
+    MemberSite, MemberSites, SettingChange, TlsRecordWrite, TlsWrite, UnpreparedHost, unchecked,
 };
 use crate::evidence::originals::StartOriginals;
 use crate::host_checks::provisioning::planned_installs;
@@ -74,6 +75,9 @@ pub(crate) struct PreflightResult {
     pub unprepared: Vec<UnpreparedHost>,
     /// The certificates and CA files to write.
     pub tls: Vec<TlsWrite>,
+    pub tls_records: Vec<TlsRecordWrite>,
+    pub joint_restarts: Vec<Name>,
+    pub access: Vec<AccessChange>,
 }
 
 impl PreflightResult {
@@ -84,8 +88,16 @@ impl PreflightResult {
         sites: MemberSites,
         settings: Vec<MemberChanges>,
     ) -> HostSection {
-        let (unprepared, tls) = (self.unprepared.clone(), self.tls.clone());
-        let section = HostSection { sites, settings, unprepared, installs: Vec::new(), tls };
+        let section = HostSection {
+            sites,
+            settings,
+            unprepared: self.unprepared.clone(),
+            installs: Vec::new(),
+            tls: self.tls.clone(),
+            tls_records: self.tls_records.clone(),
+            joint_restarts: self.joint_restarts.clone(),
+            access: self.access.clone(),
+        };
         HostSection { installs: planned_installs(plan, &section), ..section }
     }
 
@@ -105,23 +117,36 @@ pub(crate) fn review(
     hosts: &MemberSites,
     approved: Option<&[MemberChanges]>,
 ) -> PreflightResult {
-    let TlsReview { writes: tls, mut findings, hosts_afterwards } = tls_files::review(plan, hosts);
+    let TlsReview { writes: tls, records, restarts, mut findings, hosts_afterwards } =
+        tls_files::review(plan, hosts);
     // The steps would only repeat such a refusal in other words.
     if findings.iter().any(|finding| finding.severity > Severity::Warning) {
         return PreflightResult { findings, ..PreflightResult::default() };
     }
 
-    let of_steps = review_steps(plan, hosts_afterwards.as_ref().unwrap_or(hosts), approved);
+    let hosts = hosts_afterwards.as_ref().unwrap_or(hosts);
+    let reviewer = PreflightChecker { plan, hosts, jobs: moves::jobs(plan) };
+    let of_steps = review_steps(&reviewer, approved);
     findings.splice(0..0, of_steps.findings);
-    PreflightResult { findings, tls, ..of_steps }
+    if findings.iter().all(|finding| finding.severity == Severity::Warning) {
+        findings.extend(reviewer.of_joining_trust());
+    }
+    let access = reviewer.access_changes(&restarts);
+    PreflightResult {
+        findings,
+        tls,
+        tls_records: records,
+        joint_restarts: restarts,
+        access,
+        ..of_steps
+    }
 }
 
 fn review_steps(
-    plan: &Plan,
-    hosts: &MemberSites,
+    reviewer: &PreflightChecker<'_>,
     approved: Option<&[MemberChanges]>,
 ) -> PreflightResult {
-    let reviewer = PreflightChecker { plan, hosts, jobs: moves::jobs(plan) };
+    let PreflightChecker { plan, hosts, .. } = *reviewer;
 
     // Except for what a new host lacks, any other advice about these hosts would be misleading.
     let mut findings = reviewer.of_unconfigured_data();

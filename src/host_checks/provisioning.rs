@@ -78,10 +78,16 @@ impl Provisions {
     pub(crate) fn new(
         needs: &[Need<'_>],
         answers: &InstallationAnswers,
+        hosts: &HostSection,
     ) -> Result<Self, Vec<Finding>> {
         let (mut all, mut refusals) = (Self::default(), Vec::new());
         for need in needs {
-            match (need.provision(answers), need.occasion) {
+            let with_records = |provision: Provision| {
+                let mut records = hosts.tls_records.clone();
+                records.retain(|record| provision.tls.iter().any(|file| record.is_about(file)));
+                Provision { records, clocks: hosts.sites.clocks(), ..provision }
+            };
+            match (need.provision(answers).map(with_records), need.occasion) {
                 (Err(refusal), _) => refusals.push(refusal),
                 (Ok(provision), Occasion::Renewal) => all.renewals.push(provision),
                 (Ok(provision), Occasion::NewHost) => {

@@ -23,6 +23,7 @@ mod setting_rule;
 mod settings;
 mod sudo_log;
 mod tls;
+mod tls_section;
 mod trust;
 mod unconfigured_data;
 mod upgrade;

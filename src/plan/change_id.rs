@@ -219,6 +219,9 @@ impl Plan {
         // What a new host gets follows from the file.
         let renewed = self.tls_writes().iter().filter(|write| !self.prepares(&write.member));
         all.extend(renewed.map(TlsWrite::effect));
+        all.extend(
+            self.joint_restarts().iter().map(|name| format!("restart {name} with the others")),
+        );
         all.extend(self.confirm_lost.iter().map(|member| format!("give up {member}")));
         all
     }

@@ -69,7 +69,7 @@ impl Plan {
     /// Whether the plan has a step, writes a certificate or starts an API server.
     pub(crate) fn changes_anything(&self) -> bool {
         !self.steps.is_empty()
-            || !self.tls_writes().is_empty()
+            || self.changes_tls_files()
             || !self.requires.start_api_servers.is_empty()
     }
 

@@ -8,7 +8,7 @@ use crate::base::url::{Url, UrlSet, Urls};
 use crate::cluster::observation::LiveMember;
 use crate::etcd_config::SettingName;
 use crate::plan::Plan;
-use crate::topology::{MemberSpec, Topology};
+use crate::topology::{MemberSpec, TlsSide, Topology};
 
 /// One of the two kinds of traffic that a member serves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -28,6 +28,13 @@ pub(crate) enum Listening {
 
 impl Traffic {
     pub(crate) const BOTH: [Self; 2] = [Self::Client, Self::Peer];
+
+    pub(crate) const fn side(self) -> TlsSide {
+        match self {
+            Self::Client => TlsSide::Clients,
+            Self::Peer => TlsSide::Peers,
+        }
+    }
 
     pub(crate) fn setting(self) -> SettingName {
         match self {

@@ -19,7 +19,10 @@ pub(crate) fn outline_without(plan: &Plan, skipped: &BTreeSet<Name>) -> String {
         PlanPurpose::Destroy => Some("stop all members"),
         _ if restores_backup(plan) => Some("restore a backup"),
         _ if plan.has_step(Op::replaces_cluster) => Some("recover the cluster"),
-        _ if plan.steps.is_empty() && !plan.tls_writes().is_empty() => Some("renew certificates"),
+        _ if !plan.joint_restarts().is_empty() => {
+            Some("replace the expired CA, and restart the members at once")
+        }
+        _ if plan.steps.is_empty() && plan.changes_tls_files() => Some("renew certificates"),
         _ if plan.steps.is_empty() => Some("finish pending work, and change no member"),
         _ => None,
     };

@@ -8,7 +8,7 @@ use crate::base::finding::Finding;
 use crate::base::text::Text;
 use crate::base::version::Version;
 use crate::cluster::member::Name;
-use crate::evidence::hosts::{HostFacts, TlsWrite};
+use crate::evidence::hosts::{Clocks, HostFacts, HostSection, TlsRecordWrite, TlsWrite};
 use crate::plan::{Plan, Step};
 use crate::topology::Hook;
 
@@ -67,6 +67,10 @@ pub struct Provision {
     pub binaries: Option<Binaries>,
     /// The certificates and CA files.
     pub tls: Vec<TlsWrite>,
+    /// What the host records about the CAs and names in its TLS files.
+    pub records: Vec<TlsRecordWrite>,
+    /// The hosts' clocks, by which the certificates are dated. `None`: no host has shown a plausible time.
+    pub clocks: Option<Clocks>,
     /// `None` if the host has a unit.
     pub unit: Option<UnitFile>,
 }
@@ -125,6 +129,29 @@ pub struct Provided {
     pub certificates: BTreeMap<String, String>,
 }
 
+impl Provision {
+    /// Whether it replaces a certificate with which connections fail.
+    pub(crate) fn repairs(&self) -> bool {
+        self.tls.iter().any(TlsWrite::repairs)
+    }
+}
+
+impl HostSection {
+    /// Returns the records about TLS files that stay as they are, in one provision for each host. The other records are
+    /// written with their files.
+    pub(crate) fn lone_records(&self) -> Vec<Provision> {
+        let mut by_host = BTreeMap::<_, Provision>::new();
+        for write in
+            self.tls_records.iter().filter(|it| !self.tls.iter().any(|file| it.is_about(file)))
+        {
+            let (member, host) = (write.member.clone(), write.host.clone());
+            let empty = Provision { member, host, ..Provision::default() };
+            by_host.entry(&write.host).or_insert(empty).records.push(write.clone());
+        }
+        by_host.into_values().collect()
+    }
+}
+
 impl Binaries {
     /// Returns the path of one of the [`PROGRAMS`].
     pub(crate) fn path_beside(program: &str, name: &str) -> String {
@@ -174,5 +201,15 @@ impl Plan {
     /// The certificates and CA files that the plan writes.
     pub(crate) fn tls_writes(&self) -> &[TlsWrite] {
         self.hosts.as_ref().map_or(&[], |hosts| &hosts.tls)
+    }
+
+    /// The members that restart all at once, without a step, because their CA has expired.
+    pub fn joint_restarts(&self) -> &[Name] {
+        self.hosts.as_ref().map_or(&[], |hosts| &hosts.joint_restarts)
+    }
+
+    /// Whether the plan writes a TLS file, or has members load one without a step.
+    pub(crate) fn changes_tls_files(&self) -> bool {
+        !self.tls_writes().is_empty() || !self.joint_restarts().is_empty()
     }
 }

@@ -105,7 +105,7 @@ pub(crate) struct Requirements {
     /// A certificate is also renewed if only time has made that due.
     #[serde(skip_serializing_if = "json::is_default")]
     pub(crate) renews_by_age: bool,
-    /// The plan only renews expired certificates, and needs no answer from the cluster.
+    /// The plan only replaces rejected certificates or an expired CA, and needs no answer from the cluster.
     #[serde(skip_serializing_if = "json::is_default")]
     pub(crate) only_renews: bool,
 }
@@ -186,7 +186,7 @@ impl Plan {
     /// steps has hooks only if a member is still out of service.
     pub fn needs_run(&self) -> bool {
         !self.steps.is_empty()
-            || !self.tls_writes().is_empty()
+            || self.changes_tls_files()
             || self.hooks().programs().next().is_some()
             || !self.requires.start_api_servers.is_empty()
     }

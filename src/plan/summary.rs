@@ -95,6 +95,7 @@ impl<'p> AffectedMembers<'p> {
         }
 
         changing.extend(plan.tls_writes().iter().map(|write| &write.member));
+        changing.extend(plan.joint_restarts());
         if purpose == PlanPurpose::Bootstrap {
             joining.extend(plan.steps.first().map(|start| &start.action.member));
         }

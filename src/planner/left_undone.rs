@@ -47,7 +47,7 @@ pub(crate) fn find(file: &TopologyFile, now: &Recording, request: &PlanRequest) 
         };
     if let Some(hosts) = &now.evidence.hosts {
         lines.extend(unlisted_listeners::describe_unlisted(file, hosts));
-        lines.extend(tls_files::differences(file, hosts));
+        lines.extend(tls_files::differences(file, now, request.drift.reads_hosts()));
     }
     let binaries =
         on_hosts.differing_binaries.iter().filter(|_| file.uncompared_settings.is_none());

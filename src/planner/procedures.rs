@@ -2,11 +2,11 @@
 
 pub(crate) mod api_servers;
 pub(crate) mod bootstrap;
+pub(crate) mod certificate_repair;
 pub(crate) mod change;
 pub(crate) mod defragment_and_compact;
 pub(crate) mod destroy;
 pub(crate) mod divergence;
-pub(crate) mod expired_certificates;
 pub(crate) mod failed_joins;
 mod new_cluster_joins;
 pub(crate) mod reboots;

@@ -254,6 +254,7 @@ impl Planner<'_> {
             draft.add(recording.evidence.unread_keys.as_ref().and_then(UnreadKeys::warning));
         }
         draft.add(recording.evidence.certificates.warnings(&recording.live));
+        draft.add(tls_files::unread_renewals(self.file, recording).filter(|_| is_change));
     }
 
     /// Checks the steps against the rule book and the hosts.

@@ -18,12 +18,17 @@ pub(super) fn summary(plan: &Plan, worst_problem: Option<&Finding>) -> Option<St
     if !plan.applyable || (plan.steps.is_empty() && plan.leaves_file_out()) {
         return None;
     }
+    if !plan.joint_restarts().is_empty() {
+        let words = "The plan only replaces the expired CA. The members restart at once, which interrupts all clients.";
+        return Some(words.to_owned());
+    }
     if plan.purpose() == PlanPurpose::Renewal {
         return Some(
-            "The plan only renews the expired certificates. No member restarts.".to_owned(),
+            "The plan only renews the certificates that are rejected. No member restarts."
+                .to_owned(),
         );
     }
-    if plan.steps.is_empty() && !plan.tls_writes().is_empty() {
+    if plan.steps.is_empty() && plan.changes_tls_files() {
         return Some(
             "The certificates are renewed one member at a time. No member restarts.".to_owned(),
         );

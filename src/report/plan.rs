@@ -10,7 +10,7 @@ use crate::report::finding_order::rank;
 use crate::report::members::{difference, endpoints, members};
 use crate::report::status::{problems, subject};
 use crate::report::steps::steps;
-use crate::report::{Depth, Report, ReportAudience, code, notes, routine, undo};
+use crate::report::{Depth, Report, ReportAudience, code, notes, provisions, routine, undo};
 
 /// The report of a plan, whether it has changes, has none, or is refused.
 pub fn of_plan(plan: &Plan) -> Report {
@@ -33,7 +33,7 @@ pub(super) fn for_reader(plan: &Plan, reader: ReportAudience, depth: Depth) -> R
     let change = plan.change_id().map(|id| (CHANGE, id.into()));
     let state = outage(plan).map(|words| (STATE, words.into()));
 
-    let is_settled = plan.applyable && plan.steps.is_empty() && plan.tls_writes().is_empty();
+    let is_settled = plan.applyable && plan.steps.is_empty() && !plan.changes_tls_files();
     let problems = if is_settled { problems(&plan.base) } else { Vec::new() };
     let mut findings =
         unreported(&problems, plan).chain(routine::findings(plan)).collect::<Vec<_>>();
@@ -44,7 +44,12 @@ pub(super) fn for_reader(plan: &Plan, reader: ReportAudience, depth: Depth) -> R
         if plan.leaves_file_out() { [None, None] } else { [difference(plan), endpoints(plan)] };
     let sections =
         [members, difference].into_iter().chain(steps(plan, reader, depth)).chain([endpoints]);
-    let notes = [notes::summary(plan, problems.first()), undo::note(plan), notes::unchecked(plan)];
+    let notes = [
+        notes::summary(plan, problems.first()),
+        provisions::note_on_records(plan),
+        undo::note(plan),
+        notes::unchecked(plan),
+    ];
     let notes = notes.into_iter().flatten().map(Text::from);
 
     Report {
@@ -75,7 +80,7 @@ pub(crate) fn outage(plan: &Plan) -> Option<&'static str> {
     let standing = plan.base.standing();
     if !plan.applyable
         || !plan.steps.is_empty()
-        || !plan.tls_writes().is_empty()
+        || plan.changes_tls_files()
         || standing.has_quorum()
         || plan.base.serves()
     {

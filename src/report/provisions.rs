@@ -1,12 +1,14 @@
-//! The installs and certificates of a plan, one row for each.
+//! The installs and certificates of a plan, and who gains or loses access, one row for each.
 
+use crate::base::amount::day;
 use crate::base::text::{Text, listed};
 use crate::cluster::member::Name;
 use crate::evidence::hosts::{
-    NewAuthorities, NewCertificate, PlannedInstall, ReasonToIssue, TlsContent, TlsWrite,
+    AccessChange, AccessOutcome, Certificate, Clocks, NewAuthorities, NewCertificate,
+    PlannedInstall, ReasonToIssue, TlsContent, TlsWrite,
 };
 use crate::plan::{Plan, Step};
-use crate::report::{Row, Section, SectionKind, Sign, code};
+use crate::report::{Row, Section, SectionKind, Sign, code, counted};
 
 /// One install or file on a member's host.
 struct ProvisionLine<'p> {
@@ -27,7 +29,11 @@ pub(super) fn sections(plan: &Plan) -> impl Iterator<Item = Section> {
         files.push(Row::new(line.sign, [line.what]));
     }
 
-    let all = [Section::diff("Installs", installs), Section::diff("Certificates", files)];
+    let all = [
+        Section::diff("Installs", installs),
+        Section::diff("Certificates", files),
+        Section::diff("Access", access(plan)),
+    ];
     all.into_iter().flatten().map(|section| Section { kind: SectionKind::Settings, ..section })
 }
 
@@ -83,7 +89,7 @@ fn install_on_unread_host<'p>(plan: &'p Plan, step: &'p Step) -> Option<Provisio
     })
 }
 
-fn tls_files(plan: &Plan) -> Vec<ProvisionLine<'_>> {
+fn tls_files<'p>(plan: &'p Plan) -> Vec<ProvisionLine<'p>> {
     let issues = plan.topology.tls.is_some() && plan.provisions_new_hosts();
     let starts = plan.starts_to_prepare().filter(|it| issues && plan.starts_on_unread_host(it));
     let lines = starts.filter_map(|Step { action, .. }| {
@@ -95,20 +101,32 @@ fn tls_files(plan: &Plan) -> Vec<ProvisionLine<'_>> {
             what,
         })
     });
-    plan.tls_writes().iter().map(tls_file).chain(lines).collect()
+    let restart = |member: &'p Name| {
+        let host = plan.topology.member(member)?.address();
+        let what = "restarts at the same time as the others, to load its CAs".to_owned();
+        Some(ProvisionLine { member, host, sign: Sign::Change, what })
+    };
+    let files = plan.tls_writes().iter().map(|write| tls_file(plan, write));
+    let mut all: Vec<_> = files.chain(lines).collect();
+    for line in plan.joint_restarts().iter().filter_map(restart) {
+        let last = all.iter().rposition(|other| other.member == line.member);
+        all.insert(last.map_or(all.len(), |last| last + 1), line);
+    }
+    all
 }
 
-fn tls_file(TlsWrite { member, host, path, content, .. }: &TlsWrite) -> ProvisionLine<'_> {
-    let path = code(path);
+fn tls_file<'p>(plan: &Plan, write: &'p TlsWrite) -> ProvisionLine<'p> {
+    let TlsWrite { member, host, path, content, .. } = write;
+    let (path, lasts) = (code(path), lifetime(plan, write).unwrap_or_default());
     let (sign, what) = match content {
         TlsContent::Certificate(new @ NewCertificate { reason: ReasonToIssue::Missing, .. }) => {
-            (Sign::Add, format!("{path}: {}", identity(new)))
+            (Sign::Add, format!("{path}: {}{lasts}", identity(new)))
         }
         TlsContent::Certificate(new) => {
-            (Sign::Change, format!("{path} {}: {}", new.reason, identity(new)))
+            (Sign::Change, format!("{path} {}: {}{lasts}", new.reason, identity(new)))
         }
         TlsContent::Authorities(new) => (
-            if new.drops.is_empty() { Sign::Add } else { Sign::Change },
+            if new.drops.is_empty() && new.renews.is_empty() { Sign::Add } else { Sign::Change },
             format!("{path}: {}", trust(new)),
         ),
     };
@@ -120,10 +138,52 @@ fn identity(NewCertificate { subject, names, .. }: &NewCertificate) -> String {
     format!("{}{}", code(subject.name()), names.unwrap_or_default())
 }
 
-fn trust(NewAuthorities { adds, drops, .. }: &NewAuthorities) -> String {
-    let parts = [("trusts", adds), ("no longer trusts", drops)]
-        .into_iter()
-        .filter(|(_, all)| !all.is_empty());
+/// Says how long a new certificate lasts. It ends with its CA at the latest.
+fn lifetime(plan: &Plan, write: &TlsWrite) -> Option<String> {
+    let tls = plan.topology.tls.as_ref()?;
+    let days = |seconds: i64| counted(seconds / 86_400, "day");
+    let own = tls.lifetime.0.as_secs().cast_signed();
+    let Some(Clocks { median: now, .. }) = plan.sites()?.clocks() else {
+        return Some(format!(", valid for {}", days(own)));
+    };
+
+    let ca = Certificate::from_pem(tls.certificates.get(&tls.authority(write.signing_side()).ca)?)?;
+    Some(if ca.expires < now + own {
+        format!(", valid until its CA expires on {}", day(ca.expires))
+    } else {
+        format!(", valid for {}, until {}", days(own), day(now + own))
+    })
+}
+
+fn access(plan: &Plan) -> impl Iterator<Item = Row> {
+    let changes = plan.hosts.iter().flat_map(|hosts| &hosts.access);
+    changes.map(|AccessChange { who, access, port, members }| {
+        let (sign, verb) = match access {
+            AccessOutcome::Gained => (Sign::Add, "gain"),
+            AccessOutcome::Lost => (Sign::Remove, "lose"),
+        };
+        let (who, port, members) = (who.as_str(), port.port(), listed(members.iter().map(code)));
+        Row::new(sign, [format!("{who} {verb} access to the {port} of {members}")])
+    })
+}
+
+/// Returns the note about the records that are written although their TLS files stay as they are.
+pub(super) fn note_on_records(plan: &Plan) -> Option<String> {
+    let has_any = plan.applyable && !plan.hosts.as_ref()?.lone_records().is_empty();
+    has_any.then(|| "`apply` records on the hosts which CAs and names the file lists.".to_owned())
+}
+
+fn trust(NewAuthorities { adds, drops, renews, .. }: &NewAuthorities) -> String {
+    if adds.is_empty() && drops.is_empty() && renews.is_empty() {
+        return "trusts the same CAs as before".to_owned();
+    }
+    let parts = [
+        ("trusts", adds),
+        ("no longer trusts", drops),
+        ("gets the renewed certificate of", renews),
+    ]
+    .into_iter()
+    .filter(|(_, all)| !all.is_empty());
     parts
         .map(|(verb, all)| format!("{verb} {}", listed(all.iter().map(code))))
         .collect::<Vec<_>>()

@@ -116,7 +116,7 @@ pub(crate) fn change(plan: &Plan) -> String {
         PlanPurpose::Destroy => return "destroy the cluster".to_owned(),
         PlanPurpose::RollBack => return "roll back to a backup".to_owned(),
         PlanPurpose::Recovery => return "recover the quorum".to_owned(),
-        _ if plan.steps.is_empty() && !plan.tls_writes().is_empty() => {
+        _ if plan.steps.is_empty() && plan.changes_tls_files() => {
             return "renew certificates".to_owned();
         }
         PlanPurpose::Change | PlanPurpose::Upkeep | PlanPurpose::Renewal => {}

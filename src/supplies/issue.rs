@@ -13,18 +13,19 @@ use rcgen::{
 };
 use rustls::SignatureScheme;
 use rustls::pki_types::pem::PemObject as _;
-use rustls::pki_types::{AlgorithmIdentifier, CertificateDer, PrivateKeyDer, UnixTime, alg_id};
+use rustls::pki_types::{AlgorithmIdentifier, PrivateKeyDer, alg_id};
 use rustls::sign::SigningKey;
 use sha2::{Digest as _, Sha256};
-use webpki::{EndEntityCert, KeyUsage, anchor_from_trusted_cert};
 use x509_parser::extensions::ParsedExtension;
 use x509_parser::parse_x509_certificate;
 
-use crate::base::p521::{ALGORITHMS, signing_key};
-use crate::base::text::listed;
-use crate::evidence::hosts::{Certificate, CertificateSubject, CertifiedKey, NewCertificate};
+use crate::base::p521::signing_key;
+use crate::evidence::hosts::{
+    Certificate, CertificateSubject, CertifiedKey, Clocks, NewCertificate,
+};
+use crate::plan::start_settings::tls_defaults::MEMBER_MARKER;
 
-/// How long before its issue a certificate is valid, for hosts and clients whose clocks lag.
+/// How long before its issue a certificate is valid, for clients whose clocks lag.
 const BACKDATING: Duration = Duration::from_secs(3600);
 
 /// The signature for each kind of CA key, and how a certificate names it.
@@ -70,12 +71,11 @@ impl Signer {
     }
 
     /// Returns the certificate, followed by the intermediate CAs. `new_key` is its key as PEM, unless the old one is kept.
-    /// `now` is in seconds since 1970.
     pub(crate) fn issue(
         &self,
         new: &NewCertificate,
         new_key: Option<&str>,
-        now: u64,
+        clocks: Clocks,
     ) -> Result<Certificate, AnyError> {
         let public_key = match &new.key {
             CertifiedKey::Kept(old) => CopiedFields::of(old)?.public_key,
@@ -88,7 +88,7 @@ impl Signer {
             }
         };
         let ca = CopiedFields::of(&self.certificate.der)?;
-        let draft = self.draft(new, &public_key, ca.key_id, now)?;
+        let draft = self.draft(new, &public_key, ca.key_id, clocks)?;
 
         let [version, serial, _, _, validity, common_name, _, extensions] =
             &fields_of(draft.der())?[..]
@@ -122,27 +122,12 @@ impl Signer {
             yasna::construct_der(|der| der.write_bitvec_bytes(&signature, signature.len() * 8));
         let own = Certificate::from_der(&sequence(&[&signed, &algorithm, &signature]))
             .ok_or("the result is unreadable")?;
-        if self.forbids_a_name(&own, now) == Some(true) {
-            let names = listed(new.names.iter().map(|name| format!("`{name}`")));
-            return Err(format!("the CA's name constraints do not allow all of {names}").into());
+        let own = Certificate { following: new.chain(&self.certificate), ..own };
+        let chain = self.certificate.with_chain_from(&self.certificate.following);
+        match new.names.iter().find(|name| chain.all().any(|ca| ca.forbids_name(name))) {
+            Some(name) => Err(format!("the CA's name constraints do not allow `{name}`").into()),
+            None => Ok(own),
         }
-        Ok(Certificate { following: self.certificate.intermediates().cloned().collect(), ..own })
-    }
-
-    /// Whether a name constraint excludes the certificate. webpki rejects more than Go does, so no other verdict counts.
-    fn forbids_a_name(&self, own: &Certificate, now: u64) -> Option<bool> {
-        let mut chain: Vec<_> =
-            self.certificate.all().map(|ca| CertificateDer::from(ca.to_der())).collect();
-        let (root, own) = (chain.pop()?, CertificateDer::from(own.to_der()));
-        let (roots, own) =
-            ([anchor_from_trusted_cert(&root).ok()?], EndEntityCert::try_from(&own).ok()?);
-        let now = UnixTime::since_unix_epoch(Duration::from_secs(now));
-        let is_excluded = |usage| {
-            let verdict =
-                own.verify_for_usage(ALGORITHMS.all, &roots, &chain, now, usage, None, None);
-            matches!(verdict, Err(webpki::Error::NameConstraintViolation))
-        };
-        Some([KeyUsage::server_auth(), KeyUsage::client_auth()].into_iter().any(is_excluded))
     }
 
     /// Encodes the certificate with a stand-in for both keys.
@@ -151,17 +136,22 @@ impl Signer {
         new: &NewCertificate,
         public_key: &[u8],
         ca_key_id: Option<Vec<u8>>,
-        now: u64,
+        clocks: Clocks,
     ) -> Result<rcgen::Certificate, AnyError> {
         let mut serial = [0; 16];
         getrandom::fill(&mut serial)?;
-        let now = rcgen::date_time_ymd(1970, 1, 1) + Duration::from_secs(now);
+        let [earliest, now] = [clocks.earliest, clocks.median].map(|time| {
+            rcgen::date_time_ymd(1970, 1, 1) + Duration::from_secs(time.unsigned_abs())
+        });
         let usages = [
             (new.is_for_servers, ExtendedKeyUsagePurpose::ServerAuth),
             (new.is_for_clients, ExtendedKeyUsagePurpose::ClientAuth),
         ];
 
-        let mut own = CertificateParams::new(Vec::from_iter(new.names.clone()))?;
+        // etcd may look up a peer's names in this order, and the marker has no address.
+        let mut names = Vec::from_iter(new.names.clone());
+        names.sort_by_key(|name| name == MEMBER_MARKER);
+        let mut own = CertificateParams::new(names)?;
         own.distinguished_name = DistinguishedName::new();
         if let CertificateSubject::CommonName(name) = &new.subject {
             own.distinguished_name.push(DnType::CommonName, name);
@@ -170,7 +160,7 @@ impl Signer {
             own.distinguished_name.push(DnType::CommonName, "copied");
         }
         own.serial_number = Some(SerialNumber::from_slice(&serial));
-        (own.not_before, own.not_after) = (now - BACKDATING, now + self.lifetime);
+        (own.not_before, own.not_after) = (earliest - BACKDATING, now + self.lifetime);
         own.is_ca = IsCa::ExplicitNoCa;
         own.key_usages = vec![KeyUsagePurpose::DigitalSignature, KeyUsagePurpose::KeyEncipherment];
         own.extended_key_usages =

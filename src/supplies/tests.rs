@@ -8,7 +8,9 @@ use tempfile::TempDir;
 
 use super::*;
 use crate::base::amount::{now, seconds};
-use crate::evidence::hosts::{CertificateSubject, CertifiedKey, NewCertificate, ReasonToIssue};
+use crate::evidence::hosts::{
+    CertificateSubject, CertifiedKey, Clocks, NewCertificate, ReasonToIssue,
+};
 use crate::topology::load;
 
 const FILE: &str = "
@@ -61,7 +63,7 @@ impl Desk {
     /// Issues `own.crt`, and has openssl verify it for both usages.
     fn issue(&self, subject: CertificateSubject, key: CertifiedKey) {
         let new = NewCertificate { subject, key, ..new_certificate() };
-        let now = seconds(&now()).unwrap().unsigned_abs();
+        let now = Clocks::at(seconds(&now()).unwrap());
         let key = issue::new_key().unwrap();
         let own = self.signer("secret").unwrap().issue(&new, Some(&key), now).unwrap();
         fs::write(self.0.path().join("own.crt"), own.to_pem()).unwrap();
@@ -90,6 +92,7 @@ fn new_certificate() -> NewCertificate {
         is_for_clients: true,
         key_path: "own.key".into(),
         key: CertifiedKey::NewEcdsa,
+        further_chain: Vec::new(),
     }
 }
 
@@ -140,7 +143,7 @@ fn no_name_is_signed_that_the_ca_may_not_sign() {
     desk.shell("openssl req -x509 -key ca.key -subj /CN=ca -addext 'nameConstraints=permitted;DNS:example.org' -out ca.crt");
     let issue = |name: &str| {
         let new = NewCertificate { names: [name.to_owned()].into(), ..new_certificate() };
-        let now = seconds(&now()).unwrap().unsigned_abs();
+        let now = Clocks::at(seconds(&now()).unwrap());
         desk.signer("").unwrap().issue(&new, Some(&issue::new_key().unwrap()), now)
     };
     assert_eq!(issue("a.example.org").unwrap().names, ["a.example.org"]);

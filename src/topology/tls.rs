@@ -15,7 +15,7 @@ use crate::topology::paths::shortened;
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Tls {
-    /// The certificate of the CA that signs the members' certificates.
+    /// The certificate of the CA that signs the members' certificates. Its chain may follow, and is not trusted.
     pub ca: String,
     /// That CA's key, which never leaves this machine. If it is encrypted, set `ETCDPLAN_CA_PASSWORD`.
     pub ca_key: String,
@@ -25,7 +25,7 @@ pub struct Tls {
     /// Further host names and addresses for every server certificate.
     #[serde(default)]
     pub names: Vec<String>,
-    /// How long a new certificate is valid. It is renewed once less than a third of this is left.
+    /// How long a new certificate is valid, at least a day. It is renewed once less than a third of this is left.
     #[serde(default = "one_year")]
     pub lifetime: TimeSpan,
     /// A separate CA for the connections among the members.
@@ -80,6 +80,19 @@ impl Tls {
         }
     }
 
+    /// The part of the topology file that has the CAs for one side.
+    pub(crate) const fn section(&self, side: TlsSide) -> &'static str {
+        match (&self.peer, side) {
+            (Some(_), TlsSide::Peers) => "tls.peer",
+            _ => "tls",
+        }
+    }
+
+    /// How many seconds before its end a certificate is renewed.
+    pub(crate) const fn renewal_window(&self) -> i64 {
+        (self.lifetime.0.as_secs() / 3).cast_signed()
+    }
+
     /// Reads the certificates of all CAs, and nothing else from their files: one may also hold a key. A file without
     /// any refuses a plan, but no command that only reads the cluster.
     pub(super) fn read_certificates(&mut self, folder: &Path, files: &mut dyn SharedFiles) {
@@ -100,6 +113,21 @@ impl Tls {
 
 impl TlsSide {
     pub(crate) const BOTH: [Self; 2] = [Self::Clients, Self::Peers];
+
+    /// The settings that can restrict the names of callers.
+    pub(crate) const fn name_settings(self) -> &'static [&'static str] {
+        match self {
+            Self::Clients => &["ETCD_CLIENT_CERT_ALLOWED_HOSTNAME"],
+            Self::Peers => &["ETCD_PEER_CERT_ALLOWED_CN", "ETCD_PEER_CERT_ALLOWED_HOSTNAME"],
+        }
+    }
+
+    pub(crate) const fn port(self) -> &'static str {
+        match self {
+            Self::Clients => "client port",
+            Self::Peers => "peer port",
+        }
+    }
 
     /// Returns the name of one of this side's variables, such as `ETCD_PEER_CERT_FILE` for `CERT_FILE`.
     pub(crate) fn variable(self, ending: &str) -> String {

@@ -11,7 +11,7 @@ use petgraph::graph::DiGraph;
 type ItemPath = Vec<String>;
 
 /// The folders of `src/`. Each may use only those after it.
-const LAYERS: [&str; 24] = [
+const LAYERS: [&str; 25] = [
     "rollout",
     "cli",
     "format1",
@@ -29,6 +29,7 @@ const LAYERS: [&str; 24] = [
     "host_checks",
     "progress",
     "plan_checks",
+    "access",
     "plan",
     "safety",
     "evidence",

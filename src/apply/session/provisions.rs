@@ -13,12 +13,14 @@ use crate::apply::operator::Operator;
 use crate::apply::run::interrupted;
 use crate::apply::run_loop::{AfterAuxiliaryTasks, RunEnvironment as _};
 use crate::apply::session::ApplySession;
-use crate::backend::{Backend, Etcd as _, HostOperations as _};
+use crate::backend::{Backend, Etcd as _, HostOperations};
 use crate::base::finding::{Code, Finding};
 use crate::base::help::HintTask;
-use crate::base::text::listed;
-use crate::evidence::hosts::TlsWrite;
-use crate::host_checks::tls_files::url_that_shows;
+use crate::base::text::{Text, listed};
+use crate::cluster::member::Health;
+use crate::cluster::observation::Observation;
+use crate::evidence::hosts::HostSection;
+use crate::host_checks::tls_files::{restart_job, url_that_shows};
 use crate::plan::provisioning::{Provided, Provision};
 
 /// How long members that have rejected each other may take to connect and elect a leader.
@@ -49,7 +51,12 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// Writes the TLS files of the next member, and makes sure that they work.
     pub(super) async fn renew_next(&mut self) -> Result<(), Finding> {
         self.record_intent().await?;
+        let repairs = self.auxiliary.renewals.front().is_some_and(Provision::repairs);
         self.write_next_files().await?;
+        // A run with steps waits for its members anyway.
+        if repairs && self.plan.steps.is_empty() && self.auxiliary.renewals.is_empty() {
+            self.await_repaired_members().await;
+        }
         self.reconnect_as_before().await.map_err(|why| {
             let message = "after new TLS files, the cluster is not as healthy as before";
             Code::RenewalNotConfirmed
@@ -61,12 +68,11 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         })
     }
 
-    /// Renews the next member with an expired certificate, if there is one, although the first step is not safe yet.
+    /// Renews the next member with a rejected certificate, if there is one, although the first step is not safe yet.
     /// That certificate may be what keeps the member from becoming healthy.
-    pub(super) async fn renew_next_expired(&mut self) -> Result<AfterAuxiliaryTasks, Finding> {
+    pub(super) async fn repair_next(&mut self) -> Result<AfterAuxiliaryTasks, Finding> {
         let renewals = &mut self.auxiliary.renewals;
-        let has_expired = |it: &Provision| it.tls.iter().any(TlsWrite::replaces_expired);
-        let Some(index) = renewals.iter().position(has_expired) else {
+        let Some(index) = renewals.iter().position(Provision::repairs) else {
             return Ok(AfterAuxiliaryTasks::Ready);
         };
         renewals.swap(0, index);
@@ -74,33 +80,68 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         Ok(AfterAuxiliaryTasks::ObserveAgain)
     }
 
-    /// Performs a plan that only renews expired certificates, and gives the members time to find each other.
-    pub(super) async fn renew_expired(&mut self) -> Result<(), Vec<Finding>> {
-        let end = self.write_all_files().await.map_err(Vec::from);
+    /// Performs a plan that only repairs certificates, and gives the members time to find each other.
+    pub(super) async fn repair_certificates(&mut self) -> Result<(), Vec<Finding>> {
+        let end = Box::pin(self.write_all_and_restart()).await.map_err(Vec::from);
         let _ = self.note(Event::End(end.as_ref().err().map_or(&[], Vec::as_slice)));
         end?;
+        self.await_repaired_members().await;
+        Ok(())
+    }
 
+    /// Records the file's CAs and names on the hosts whose TLS files stay as they are.
+    pub(super) async fn record_tls(&mut self) {
+        let Some(section) = &self.checked.hosts else { return };
+        if let Err(line) = store_lone_records(section, self.backend.hosts()).await {
+            self.show(line);
+        }
+    }
+
+    async fn write_all_and_restart(&mut self) -> Result<(), Finding> {
+        while !self.auxiliary.renewals.is_empty() {
+            self.write_next_files().await?;
+        }
+
+        let Some(section) = &self.checked.hosts else { return Ok(()) };
+        let job = |name| restart_job(self.plan, &section.sites, name);
+        let jobs: Vec<_> = section.joint_restarts.iter().filter_map(job).collect();
+        if jobs.is_empty() {
+            return Ok(());
+        }
+        if *self.limits.interrupts.borrow() > 0 {
+            return Err(interrupted());
+        }
+
+        self.history.has_acted = true;
+        let (hosts, live) = (self.backend.hosts(), &self.plan.base);
+        let restarts = jobs.iter().map(async |job| hosts.perform(job, live, &mut drop).await);
+        let doing = format!("restarting {}", listed(jobs.iter().map(|job| &job.member)));
+        let all = async { Ok(join_all(restarts).await) };
+        let results =
+            self.limits.clone().unless_aborted(&doing, Box::pin(all), &*self.etcd).await?;
+
+        for (job, _) in jobs.iter().zip(&results).filter(|(_, result)| result.is_ok()) {
+            self.show_and_journal(format!("restarted {} on `{}`", job.member, job.place().host))?;
+        }
+        results.into_iter().try_for_each(|result| result.map_err(Finding::into_error))
+    }
+
+    async fn await_repaired_members(&mut self) {
         let deadline = self.now() + ELECTION_PATIENCE;
         while self.now() < deadline && !self.limits.is_aborted() && !self.serves_new_client().await
         {
             self.rest(LOOK_INTERVAL).await;
         }
-        Ok(())
     }
 
-    async fn write_all_files(&mut self) -> Result<(), Finding> {
-        while !self.auxiliary.renewals.is_empty() {
-            self.write_next_files().await?;
-        }
-        Ok(())
-    }
-
-    /// Takes a client with the hosts' new certificates, and returns whether it finds every member up.
+    /// Takes a client with the hosts' new certificates, and returns whether it finds every member healthy.
     async fn serves_new_client(&self) -> bool {
         let Ok(client) = Box::pin(self.etcd.with_new_connections()).await else { return false };
         self.etcd.take_connections(client);
-        let live = self.etcd.look().await;
-        live.is_ok_and(|live| live.leader.is_some() && live.down().next().is_none())
+        let is_well = |live: Observation| {
+            live.leader.is_some() && live.members.iter().all(|it| it.health == Health::Healthy)
+        };
+        self.etcd.look().await.is_ok_and(is_well)
     }
 
     async fn write_next_files(&mut self) -> Result<(), Finding> {
@@ -128,4 +169,16 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         }
         Ok(())
     }
+}
+
+/// Stores the records about TLS files that no run writes. Without them, a CA or a name merely stays when the file drops it, so
+/// a failure stops nothing. It returns the line that tells the operator.
+pub(in crate::apply) async fn store_lone_records(
+    section: &HostSection,
+    hosts: &impl HostOperations,
+) -> Result<(), Text> {
+    let provisions = section.lone_records();
+    let results = join_all(provisions.iter().map(|it| hosts.provide(it))).await;
+    let Some(why) = results.into_iter().find_map(Result::err) else { return Ok(()) };
+    Err(format!("The file's CAs and names were not recorded: {}", why.message.as_str()).into())
 }

@@ -111,6 +111,8 @@ pub enum HintTask {
     TrustNewCa,
     /// Name the CA that the file drops in `tls.trust`.
     KeepOldCa,
+    /// Name a CA that has not expired in `tls.ca`.
+    RenewCa,
 
     // Work on the hosts.
     PowerOn,
@@ -122,6 +124,7 @@ pub enum HintTask {
     /// Correct a firewall, an address or a fault that etcdplan cannot name.
     CorrectSetup,
     CorrectSetting,
+    CorrectClocks,
     WriteOwnAddress,
     DeleteForceNewCluster,
     PutCaBack,

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use super::MemberFault;
 use super::last_words::describe_last_exit;
 use super::log_patterns::{cause_in, is_start_without_data};
+use crate::access::port::CaSource;
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintTask, StockHint};
 use crate::base::text::{Text, listed};
@@ -159,7 +160,12 @@ impl MemberOnHost<'_> {
             if has_urls(&values) {
                 rejection = Some(peers_accept(
                     start,
-                    &[PeerWithSettings { name: name.clone(), facts, values }],
+                    &[PeerWithSettings {
+                        name: name.clone(),
+                        facts,
+                        values,
+                        source: CaSource::Loaded,
+                    }],
                 )?);
             }
         }

@@ -5,14 +5,17 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::base::amount::{date, now, seconds};
+use serde_json::json;
+
+use crate::base::amount::{day, now, seconds};
 use crate::base::finding::{Code, Finding};
 use crate::drivers::script::for_provision;
 use crate::drivers::ssh::script_runner::log_sent;
 use crate::drivers::ssh::{SshDriver, peer_programs, probe};
 use crate::drivers::{HostDriver, Machines};
 use crate::evidence::hosts::{
-    Certificate, CertifiedKey, NewCertificate, ReasonToIssue, TlsContent, TlsWrite,
+    Certificate, CertifiedKey, Clocks, NewCertificate, ReasonToIssue, TlsContent, TlsRecord,
+    TlsWrite,
 };
 use crate::plan::provisioning::{
     Account, Binaries, BinarySource, InstallationAnswer, InstallationQuery, PROGRAMS, Provided,
@@ -57,7 +60,7 @@ impl Machines {
         let Ok(ssh) = self.ssh() else { return Vec::new() };
         let trial = |write: &TlsWrite| {
             let key = issue::new_key().ok()?;
-            ssh.issue(write, write.certificate()?, Some(&key)).err()
+            ssh.issue(write, write.certificate()?, Some(&key), provision.clocks).err()
         };
         let mut refusals: Vec<_> = provision.tls.iter().filter_map(trial).collect();
         refusals.dedup();
@@ -94,7 +97,8 @@ impl SshDriver {
     }
 
     async fn provide(&self, provision: &Provision) -> Result<Provided, Finding> {
-        let Provision { member, host, user, account, binaries, tls, unit } = provision;
+        let Provision { member, host, user, account, binaries, tls, records, clocks, unit } =
+            provision;
         let programs = match binaries {
             Some(binaries) => Some(self.programs(binaries, host).await?),
             None => None,
@@ -108,17 +112,19 @@ impl SshDriver {
             script.install(binaries, programs, host);
         }
         let keys = self.new_keys(tls).await?;
+        records.iter().filter(|it| !it.forgets).for_each(|it| script.write_record(&it.record));
         for write in tls {
             match &write.content {
                 TlsContent::Authorities(new) => script.write_authorities(write, &new.pem),
                 TlsContent::Certificate(new) => {
                     let key =
                         write.new_key_path().and_then(|path| keys.get(path)).map(String::as_str);
-                    let certificate = self.issue(write, new, key)?;
+                    let certificate = self.issue(write, new, key, *clocks)?;
                     script.write_certificate(write, new, &certificate, key, user);
                 }
             }
         }
+        records.iter().filter(|it| it.forgets).for_each(|it| script.write_record(&it.record));
         if let Some(unit) = unit {
             script.receive_text(
                 &format!("/etc/systemd/system/{}", unit.name),
@@ -206,9 +212,13 @@ impl SshDriver {
         write: &TlsWrite,
         new: &NewCertificate,
         new_key: Option<&str>,
+        of_hosts: Option<Clocks>,
     ) -> Result<Certificate, Finding> {
-        let now = seconds(&now()).unwrap_or_default().unsigned_abs();
-        self.signer(write.signing_side())?.issue(new, new_key, now).map_err(|why| {
+        // This machine is a client too, so the certificate must also have begun by its clock.
+        let own = seconds(&now()).unwrap_or_default();
+        let of_hosts = of_hosts.unwrap_or(Clocks::at(own));
+        let clocks = Clocks { earliest: of_hosts.earliest.min(own), ..of_hosts };
+        self.signer(write.signing_side())?.issue(new, new_key, clocks).map_err(|why| {
             Code::CannotIssue
                 .refusal(format!("cannot issue `{}` for {}", write.path, write.member))
                 .detail(why)
@@ -287,6 +297,10 @@ impl<'a> ProvisionScript<'a> {
         self.say(format!("wrote the CAs to `{path}` on `{host}`"));
     }
 
+    fn write_record(&mut self, record: &TlsRecord) {
+        self.receive_text(&record.stored_at(), format!("{}\n", json!(record)), "644", "root");
+    }
+
     fn write_certificate(
         &mut self,
         write: &TlsWrite,
@@ -313,7 +327,7 @@ impl<'a> ProvisionScript<'a> {
             }
         }
 
-        let day: String = date(certificate.expires).chars().take_while(|it| *it != 'T').collect();
+        let day = day(certificate.expires);
         let verb = if new.reason == ReasonToIssue::Missing { "issued" } else { "renewed" };
         self.say(format!("{verb} `{path}` on `{host}`, until {day}"));
         self.provided.certificates.insert(path.clone(), certificate.der.clone());

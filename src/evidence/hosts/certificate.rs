@@ -132,6 +132,16 @@ impl Certificate {
         self.public_key().is_some_and(|own| other.public_key() == Some(own))
     }
 
+    /// Whether both are certificates of one CA. A CA that is renewed keeps its subject and its key.
+    pub(crate) fn is_same_ca(&self, other: &Self) -> bool {
+        self.subject.name == other.subject.name
+            && match self.public_key().zip(other.public_key()) {
+                Some((own, others)) => own == others,
+                // Earlier releases have recorded only the id of the key.
+                None => !self.subject.is_unlike(&other.subject),
+            }
+    }
+
     fn public_key(&self) -> Option<Vec<u8>> {
         let der = self.to_der();
         let (_, certificate) = parse_x509_certificate(&der).ok()?;
@@ -141,6 +151,25 @@ impl Certificate {
     /// Returns this certificate and those that follow it in its file.
     pub(crate) fn all(&self) -> impl Iterator<Item = &Self> {
         [self].into_iter().chain(&self.following)
+    }
+
+    /// Returns this certificate, followed by all CAs in `pool` that are above it, or are the same CA signed by another.
+    pub(crate) fn with_chain_from<'p>(&self, pool: impl IntoIterator<Item = &'p Self>) -> Self {
+        let mut pool: Vec<_> = pool.into_iter().collect();
+        let mut own = self.alone();
+        loop {
+            let is_above = |ca: &&Self| {
+                own.all().all(|link| link.der != ca.der || link.subject != ca.subject)
+                    && own.all().any(|link| link.is_issued_by(ca) || link.is_same_ca(ca))
+            };
+            let Some(place) = pool.iter().position(is_above) else { return own };
+            own.following.push(pool.remove(place).alone());
+        }
+    }
+
+    /// Returns this certificate without those that follow it.
+    pub(crate) fn alone(&self) -> Self {
+        Self { following: Vec::new(), ..self.clone() }
     }
 
     /// Returns the CAs in this file that are not self-signed, which a server must send with its own certificate.

@@ -3,6 +3,8 @@
 //! etcd reads its certificates, their keys and its revocation lists at each handshake. It reads its CA files and the
 //! keys for JSON web tokens only at its start. A process does not show what it has loaded, so dates are the evidence.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 
 use crate::base::finding::{Code, Finding};
@@ -93,6 +95,22 @@ impl HostFacts {
     /// Returns the path of a CA file that has changed since the process read it.
     pub(crate) fn unloaded_authority(&self) -> Option<String> {
         self.unloaded_files().into_iter().find(|file| file.is_ca).map(|file| file.path)
+    }
+
+    /// Returns the paths of the CA files that the running etcd has read at its start.
+    pub(crate) fn ca_files_of_process(&self) -> BTreeSet<String> {
+        let keys = [CLIENT_CA, PEER_CA].into_iter().filter(|_| self.process.is_some());
+        keys.filter_map(|key| self.file_in_use(key)).collect()
+    }
+
+    /// Notes what the process has loaded from each CA file that has changed since. `previous` returns the PEM that a file had
+    /// before etcdplan replaced it.
+    pub(crate) fn add_loaded_cas<'p>(&mut self, previous: impl Fn(&str) -> &'p String) {
+        let unloaded = self.unloaded_files().into_iter().filter(|file| file.is_ca);
+        let loaded = unloaded.filter_map(|file| {
+            Some((file.path.clone(), Certificate::from_pem(previous(&file.path))?))
+        });
+        self.readiness.loaded_cas = loaded.collect();
     }
 
     /// Returns the CA of the member's peer certificate, if both are younger than the process. The member then shows a

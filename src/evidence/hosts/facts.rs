@@ -15,7 +15,8 @@ use crate::cluster::survey::ListedMember;
 use crate::etcd_config::{HostConfigError, SettingName, SettingValues, StoredSettings};
 use crate::evidence::hosts::{
     ApiServer, BootFacts, ContainerRecreation, CrashHistory, CrashLoop, EtcdStarter, FileState,
-    GeneratedFile, HostReadiness, ListeningSocket, ManifestState, Supervisor, UnsupportedContainer,
+    GeneratedFile, HostReadiness, ListeningSocket, ManifestState, Supervisor, TlsRecord,
+    UnsupportedContainer,
 };
 use crate::evidence::originals::{HostOriginal, HostSettings};
 use crate::evidence::restored_data::UnstartedRestore;
@@ -48,6 +49,9 @@ pub(crate) struct HostFacts {
     /// The path of the file of originals, if it cannot be parsed.
     #[serde(skip_serializing_if = "is_default")]
     pub damaged_originals: Option<String>,
+    /// What earlier applies have taken from the topology file, by the path of each TLS file.
+    #[serde(skip_serializing_if = "is_default")]
+    pub tls_records: BTreeMap<String, TlsRecord>,
     /// Why the stored settings cannot be read.
     #[serde(skip_serializing_if = "is_default")]
     pub not_understood: Option<HostConfigError>,

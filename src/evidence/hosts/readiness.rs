@@ -96,6 +96,9 @@ pub(crate) struct HostReadiness {
     /// The files that have changed since the running etcd read them, by their paths on the host.
     #[serde(skip_serializing_if = "is_default")]
     pub changed_files: BTreeMap<String, ChangedFile>,
+    /// What each CA file had before etcdplan replaced it, if the running etcd has started before that.
+    #[serde(rename = "loadedCAs", skip_serializing_if = "is_default")]
+    pub loaded_cas: BTreeMap<String, Certificate>,
     /// Whether each certificate matches its private key. Pairs that could not be checked are left out.
     #[serde(skip_serializing_if = "is_default")]
     pub key_pairs: Vec<CheckedKeyPair>,

@@ -6,6 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::cluster::member::Name;
+use crate::evidence::hosts::Certificate;
 use crate::topology::TlsSide;
 
 /// How the name of a write begins among the effects of a change.
@@ -45,6 +46,9 @@ pub struct NewCertificate {
     /// The path of its key on the host.
     pub key_path: String,
     pub(crate) key: CertifiedKey,
+    /// The intermediate CAs that it is sent with besides those in the topology file, as PEM.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub further_chain: Vec<String>,
 }
 
 /// Why a certificate is issued.
@@ -55,14 +59,30 @@ pub struct NewCertificate {
 pub(crate) enum ReasonToIssue {
     #[strum(to_string = "new")]
     Missing,
+    #[strum(to_string = "or its key is lost")]
+    Lost,
     #[strum(to_string = "does not match its key")]
     OtherKey,
     #[strum(to_string = "has expired")]
     Expired,
+    #[strum(to_string = "is not valid yet")]
+    NotYetValid,
+    #[strum(to_string = "has an expired CA in its chain")]
+    ExpiredChain,
+    #[strum(to_string = "is from a CA that no member trusts")]
+    Untrusted,
+    #[strum(to_string = "lacks a key usage")]
+    LacksUsage,
+    #[strum(to_string = "lacks a name that is in use")]
+    LacksAddress,
     #[strum(to_string = "is from another CA")]
     OtherIssuer,
     #[strum(to_string = "lacks a name")]
     LacksName,
+    #[strum(to_string = "has a name that the file has dropped")]
+    DroppedName,
+    #[strum(to_string = "lacks the CA's current chain")]
+    OldChain,
     #[strum(to_string = "expires soon")]
     Age,
 }
@@ -103,6 +123,9 @@ pub struct NewAuthorities {
     pub adds: Vec<String>,
     /// The subjects of the CAs that the file loses.
     pub drops: Vec<String>,
+    /// The subjects of the CAs that get another certificate for the same key.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub renews: Vec<String>,
 }
 
 impl TlsWrite {
@@ -134,9 +157,28 @@ impl TlsWrite {
         Some(&certificate.key_path)
     }
 
-    /// Whether the write replaces a certificate that has expired.
-    pub(crate) fn replaces_expired(&self) -> bool {
-        self.certificate().is_some_and(|new| new.reason == ReasonToIssue::Expired)
+    /// Returns why a certificate is issued, or `None` for a CA file.
+    pub(crate) fn reason(&self) -> Option<ReasonToIssue> {
+        Some(self.certificate()?.reason)
+    }
+
+    /// Whether the write replaces a certificate with which connections fail.
+    pub(crate) fn repairs(&self) -> bool {
+        use ReasonToIssue::{
+            Expired, ExpiredChain, LacksAddress, LacksUsage, Lost, NotYetValid, OtherKey, Untrusted,
+        };
+        matches!(
+            self.reason(),
+            Some(
+                Lost | OtherKey
+                    | Expired
+                    | NotYetValid
+                    | ExpiredChain
+                    | Untrusted
+                    | LacksUsage
+                    | LacksAddress
+            )
+        )
     }
 
     /// Names the write among the effects that a `changeID` covers.
@@ -151,6 +193,15 @@ impl TlsWrite {
     /// Returns the paths of all files that are written.
     pub(crate) fn paths(&self) -> impl Iterator<Item = &str> {
         [self.path.as_str()].into_iter().chain(self.new_key_path())
+    }
+}
+
+impl NewCertificate {
+    /// Returns the intermediate CAs that follow the certificate in its file.
+    pub(crate) fn chain(&self, issuer: &Certificate) -> Vec<Certificate> {
+        let issuer = issuer.with_chain_from(&issuer.following);
+        let further = self.further_chain.iter().filter_map(|pem| Certificate::from_pem(pem));
+        issuer.intermediates().map(Certificate::alone).chain(further).collect()
     }
 }
 

@@ -1,6 +1,7 @@
 //! The state of the other members at the time when a member starts.
 
 use super::PreflightChecker;
+use crate::access::port::CaSource;
 use crate::cluster::member::Health;
 use crate::evidence::hosts::{HostReadiness, MemberSite};
 use crate::host_checks::start_obstacles::PeerWithSettings;
@@ -39,18 +40,18 @@ impl PreflightChecker<'_> {
             let earlier = self.jobs.iter().filter(|other| other.step < job.step);
             let mut member_jobs = earlier
                 .filter(|other| other.live.as_ref().is_some_and(|live| live.id == member.id));
-            let (facts, values) = match member_jobs.next_back() {
+            let (facts, values, source) = match member_jobs.next_back() {
                 Some(last) if last.starts() => {
                     let facts = self.facts(last).ok()?;
-                    (facts, StartSettings::new(last, facts, None).effective(facts))
+                    (facts, StartSettings::new(last, facts, None).effective(facts), CaSource::Disk)
                 }
                 Some(_) => return None,
                 None => {
                     let facts = self.hosts.of_member(member.id)?.facts().ok()?;
-                    (facts, facts.process.as_ref()?.settings.clone()?)
+                    (facts, facts.process.as_ref()?.settings.clone()?, CaSource::Loaded)
                 }
             };
-            Some(PeerWithSettings { name: self.plan.name(member), facts, values })
+            Some(PeerWithSettings { name: self.plan.name(member), facts, values, source })
         });
         peers.collect()
     }

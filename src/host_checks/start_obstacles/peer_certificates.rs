@@ -1,24 +1,20 @@
 //! Whether a starting member and the running members accept each other's peer certificates.
-//!
-//! Only issuers, dates and allowed names are checked, and no constraints of a chain. That is enough to find a step of a
-//! CA rotation that comes too early.
 
+use crate::access::chain::{ChainFault, KeyPurpose};
+use crate::access::port::{CaSource, Port, PortFile, Rejection};
 use crate::base::finding::{Code, Finding};
 use crate::base::url::Url;
 use crate::cluster::member::Name;
 use crate::etcd_config::{SettingName, SettingValues};
 use crate::evidence::certificates::AFTER_THE_CA;
-use crate::evidence::hosts::{Certificate, HostFacts};
+use crate::evidence::hosts::HostFacts;
 use crate::host_checks::start_obstacles::StartContext;
 use crate::host_checks::start_obstacles::certificates::{PEER, PEER_CLIENT};
 use crate::plan::start_settings::urls;
+use crate::topology::TlsSide;
 
 pub(crate) const FIT_THE_PEERS: &str =
     "give it the CA file of its peers, and certificates that this CA has signed";
-
-const CA: &str = "ETCD_PEER_TRUSTED_CA_FILE";
-const ALLOWED_CN: &str = "ETCD_PEER_CERT_ALLOWED_CN";
-const ALLOWED_HOSTNAME: &str = "ETCD_PEER_CERT_ALLOWED_HOSTNAME";
 
 /// A member, with its host's facts and the settings that it has at the step being checked.
 #[derive(Debug)]
@@ -26,6 +22,7 @@ pub(crate) struct PeerWithSettings<'a> {
     pub name: Name,
     pub facts: &'a HostFacts,
     pub values: SettingValues,
+    pub source: CaSource,
 }
 
 /// The reason why a TLS handshake between two members would fail.
@@ -56,7 +53,8 @@ pub(crate) fn peers_accept(
     others: &[PeerWithSettings<'_>],
 ) -> Option<Finding> {
     let name = start.job.member.clone();
-    let own = PeerWithSettings { name, facts: start.facts, values: start.values.clone() };
+    let values = start.values.clone();
+    let own = PeerWithSettings { name, facts: start.facts, values, source: CaSource::Disk };
     let faults: Vec<_> = others
         .iter()
         .flat_map(|other| [handshake_failure(&own, other), handshake_failure(other, &own)])
@@ -95,105 +93,74 @@ fn handshake_failure(
         return None;
     }
 
-    let shown = if client.has(PEER_CLIENT) { PEER_CLIENT } else { PEER };
-    // With a CA file, etcd asks for a certificate even without `--peer-client-cert-auth`.
-    let asks = server.has(CA);
-    if asks && !client.has(shown) {
+    let (dialing, serving) = (client.port(), server.port());
+    let asks = serving.demands_certificate();
+    if asks && ["CLIENT_CERT_FILE", "CERT_FILE"].iter().all(|it| dialing.get(it).is_none()) {
         return Some(format!("{} runs without `{PEER}`", client.name).into());
     }
-    let of_client = asks.then(|| rejects(server, client, shown)).flatten();
-    rejects(client, server, PEER)
-        .or(of_client)
-        .or_else(|| rejects_name(client, server, PEER))
-        .or_else(|| rejects_name(server, client, shown))
+    let of_client = asks.then(|| rejects(server, client, KeyPurpose::Client)).flatten();
+    let both = rejects(client, server, KeyPurpose::Server).into_iter().chain(of_client);
+    both.min_by_key(|failure| failure.kind == HandshakeFault::Name)
 }
 
-/// Returns a failure if the certificate that `setting` names on the host of `owner` has no name that `verifier` allows.
-/// etcd checks the names in both directions. A failure that the two members have already is not reported.
-fn rejects_name(
-    verifier: &PeerWithSettings<'_>,
-    owner: &PeerWithSettings<'_>,
-    setting: &str,
-) -> Option<HandshakeFailure> {
-    // Some releases ignore these settings in a configuration file.
-    if !verifier.has(CA) || verifier.values.contains_key(&SettingName::CONFIG_FILE) {
-        return None;
-    }
-
-    let rule = [ALLOWED_CN, ALLOWED_HOSTNAME].into_iter().find(|rule| verifier.has(rule))?;
-    let (allowed, (path, shown)) = (verifier.values.get(rule)?, owner.file(setting)?);
-    let has_name = |name: &str| {
-        let is_common_name = shown.subject.common_name() == Some(name);
-        // Old releases of Go use the common name if a certificate has no other names.
-        if rule == ALLOWED_CN || shown.names.is_empty() {
-            is_common_name
-        } else {
-            shown.is_for(name)
-        }
-    };
-
-    let is_introduced = verifier.changes(rule) || owner.changes(setting);
-    if !is_introduced || allowed.split(',').map(str::trim).any(has_name) {
-        return None;
-    }
-    let line = format!(
-        "`{rule}` of {} is `{allowed}`, and `{path}` of {} lacks that name",
-        verifier.name, owner.name
-    );
-    Some(HandshakeFailure { line, kind: HandshakeFault::Name })
-}
-
-/// Returns the reason why `verifier` would reject the certificate that `setting` names on the host of `owner`, if any.
+/// Returns the reason why `verifier` would reject the certificate of `owner`, if any.
 fn rejects(
     verifier: &PeerWithSettings<'_>,
     owner: &PeerWithSettings<'_>,
-    setting: &str,
+    purpose: KeyPurpose,
 ) -> Option<HandshakeFailure> {
-    let ((path, shown), (ca_path, trusted)) = (owner.file(setting)?, verifier.file(CA)?);
-    let has_ended = |end| verifier.facts.readiness.time.is_some_and(|now| end < now);
-    if has_ended(shown.expires) {
-        return Some(format!("`{path}` of {} has expired", owner.name).into());
-    }
+    let PortFile { path, content: shown } = owner.port().certificate(purpose)?;
+    let PortFile { path: ca_path, content: trusted } = verifier.port().ca_file()?;
+    let (of_owner, of_verifier) =
+        (format!("`{path}` of {}", owner.name), format!("`{ca_path}` of {}", verifier.name));
 
-    let is_anchor = |ca: &&Certificate| {
-        shown.all().any(|certificate| certificate.is_issued_by(ca)) || shown.subject == ca.subject
+    let line = match verifier.port().check(shown, purpose).err()? {
+        Rejection::Name(allowed) => {
+            // Some releases ignore these settings in a configuration file, so the members may get along with them.
+            let is_checked = !verifier.values.contains_key(&SettingName::CONFIG_FILE);
+            let is_introduced = verifier.changes(allowed.setting)
+                || [PEER, PEER_CLIENT].iter().any(|it| owner.changes(it));
+            let line = format!(
+                "`{}` of {} is `{}`, and {of_owner} lacks that name",
+                allowed.setting, verifier.name, allowed.list
+            );
+            return (is_checked && is_introduced)
+                .then_some(HandshakeFailure { line, kind: HandshakeFault::Name });
+        }
+        Rejection::Chain(ChainFault::Untrusted) => {
+            let (owner, issuer) = (&owner.name, &shown.issuer.name);
+            if trusted.all().any(|ca| ca.subject.name == *issuer) {
+                format!(
+                    "{of_verifier} has a different CA from the `{issuer}` that signed the certificate of {owner}"
+                )
+            } else {
+                format!("{of_verifier} lacks `{issuer}`, which signed the certificate of {owner}")
+            }
+        }
+        Rejection::Chain(ChainFault::Expired(it)) if it == shown => {
+            format!("{of_owner} has expired")
+        }
+        Rejection::Chain(ChainFault::Expired(ca)) if trusted.all().any(|it| it == ca) => {
+            let line = format!("`{}` in {of_verifier} has expired", ca.subject.name);
+            return Some(HandshakeFailure { line, kind: HandshakeFault::ExpiredCa });
+        }
+        Rejection::Chain(ChainFault::Expired(ca)) => {
+            format!("`{}` in {of_owner} has expired", ca.subject.name)
+        }
+        Rejection::Chain(fault) => format!("{} rejects {of_owner}: {fault}", verifier.name),
     };
-    let (verifier, owner, issuer) = (&verifier.name, &owner.name, &shown.issuer.name);
-    let Some(end) = trusted.all().filter(is_anchor).map(|ca| ca.expires).max() else {
-        let is_namesake = trusted.all().any(|ca| ca.subject.name == *issuer);
-        let lacks = if is_namesake { "has a different CA from the" } else { "lacks" };
-        let which = if is_namesake { " that" } else { ", which" };
-        return Some(
-            format!("`{ca_path}` of {verifier} {lacks} `{issuer}`{which} signed the certificate of {owner}")
-                .into(),
-        );
-    };
-
-    if has_ended(end) {
-        let line = format!("`{issuer}` in `{ca_path}` of {verifier} has expired");
-        return Some(HandshakeFailure { line, kind: HandshakeFault::ExpiredCa });
-    }
-
-    let issuers = shown.following.iter().chain(trusted.all()).filter(|ca| shown.is_issued_by(ca));
-    let end = issuers.map(|ca| ca.expires).max()?;
-    has_ended(end).then(|| format!("`{issuer}` in `{path}` of {owner} has expired").into())
+    Some(line.into())
 }
 
 impl PeerWithSettings<'_> {
-    fn has(&self, setting: &str) -> bool {
-        self.values.get(setting).is_some_and(|value| !value.is_empty())
+    const fn port(&self) -> Port<'_> {
+        Port::on_host(TlsSide::Peers, &self.values, self.facts, self.source)
     }
 
     /// Whether the member is new, or gets another value for a setting than it has now.
     fn changes(&self, setting: &str) -> bool {
-        let now = self.facts.running().cloned().or_else(|| self.facts.settings());
+        let now = self.facts.settings_in_use();
         self.facts.data.owner.is_none()
             || now.is_some_and(|now| now.get(setting) != self.values.get(setting))
-    }
-
-    fn file(&self, setting: &str) -> Option<(String, &Certificate)> {
-        let path = self.facts.supervisor.host_path(self.values.get(setting)?)?;
-        let found = self.facts.certificate_at(&path)?;
-        Some((path, found))
     }
 }

@@ -1,11 +1,9 @@
-//! Which CAs each member is to trust: those of the topology file, and no others.
+//! The CAs that the topology file names.
 
-use std::collections::{BTreeMap, BTreeSet};
-
+use crate::access::chain::{Trust, named_in};
 use crate::base::finding::{Code, Finding};
 use crate::base::input::Input;
-use crate::evidence::hosts::{Certificate, NewAuthorities, TlsContent, TlsWrite};
-use crate::host_checks::tls_files::{ClusterTls, MemberTls};
+use crate::evidence::hosts::Certificate;
 use crate::topology::{Authority, Tls, TlsSide};
 
 /// The CAs of the topology file.
@@ -14,11 +12,14 @@ pub(super) struct FileAuthorities {
     peers: SideAuthorities,
 }
 
-/// The CAs for one side.
+/// The CAs for one side. Each is followed by its chain, which is not trusted.
 pub(super) struct SideAuthorities {
-    /// The CA that signs, followed by the rest of its chain.
+    /// The CA that signs.
     pub issuer: Certificate,
-    trusted: Vec<Certificate>,
+    /// The CAs in `trust`.
+    pub trusted: Vec<Certificate>,
+    /// The certificates in `ca` that are neither the issuer nor its chain.
+    pub strays: Vec<Certificate>,
 }
 
 impl FileAuthorities {
@@ -38,15 +39,18 @@ impl FileAuthorities {
         };
         let side = |side| {
             let Authority { ca, trust, .. } = tls.authority(side);
-            let issuer = read(&ca)?;
-            if !issuer.is_authority() {
+            let file = read(&ca)?;
+            if !file.is_authority() {
                 let refusal = Code::CannotIssue
                     .refusal(format!("`{ca}` does not begin with the certificate of a CA"));
                 return Err(refusal.help("name a certificate that has `basicConstraints=CA:TRUE`"));
             }
+
+            let trust: Vec<_> = trust.iter().map(read).collect::<Result<_, _>>()?;
             Ok(SideAuthorities {
-                issuer,
-                trusted: trust.iter().map(read).collect::<Result<_, _>>()?,
+                issuer: file.with_chain_from(&file.following),
+                trusted: trust.iter().flat_map(named_in).collect(),
+                strays: named_in(&file).into_iter().filter(|it| !it.is_same_ca(&file)).collect(),
             })
         };
         Ok(Self { clients: side(TlsSide::Clients)?, peers: side(TlsSide::Peers)? })
@@ -61,98 +65,13 @@ impl FileAuthorities {
 }
 
 impl SideAuthorities {
-    pub(super) fn all(&self) -> impl Iterator<Item = &Certificate> {
-        self.issuer.all().chain(self.trusted.iter().flat_map(Certificate::all))
+    /// Returns the issuer and the CAs in `trust`.
+    pub(super) fn named(&self) -> impl Iterator<Item = &Certificate> {
+        [&self.issuer].into_iter().chain(&self.trusted)
     }
 
+    /// Whether a certificate is from one of these CAs, whatever its dates are.
     pub(super) fn have_signed(&self, certificate: &Certificate) -> bool {
-        self.all().any(|ca| certificate.is_issued_by(ca))
-    }
-
-    /// Whether a member with this CA file accepts the certificates that are issued now.
-    pub(super) fn is_accepted_by(&self, file: &Certificate) -> bool {
-        self.issuer.all().any(|ca| accepts(file, ca))
-    }
-
-    /// Whether any certificate that this CA file accepts would still be accepted.
-    pub(super) fn share_any_with(&self, file: &Certificate) -> bool {
-        self.all().any(|ca| accepts(file, ca) || file.all().any(|own| own.is_issued_by(ca)))
-    }
-}
-
-fn accepts(file: &Certificate, ca: &Certificate) -> bool {
-    file.all().any(|trusted| ca.has_key_of(trusted) || ca.is_issued_by(trusted))
-}
-
-/// Whether trusting one CA covers another: it is the same certificate, or the other is its intermediate.
-fn covers(trusted: &Certificate, ca: &Certificate) -> bool {
-    trusted.der == ca.der || (!ca.has_key_of(trusted) && ca.is_issued_by(trusted))
-}
-
-impl ClusterTls<'_> {
-    /// Returns the CA files of a member that differ from the topology file.
-    pub(super) fn authority_writes(&self, member: &MemberTls<'_>) -> Vec<TlsWrite> {
-        let mut files = BTreeMap::<String, BTreeSet<TlsSide>>::new();
-        for side in TlsSide::BOTH {
-            if let Some(path) =
-                member.path(side, "TRUSTED_CA_FILE").filter(|path| member.may_write(path))
-            {
-                files.entry(path).or_default().insert(side);
-            }
-        }
-
-        let write = |(path, sides): (String, BTreeSet<TlsSide>)| {
-            let content = TlsContent::Authorities(
-                self.changed_content(member.facts.certificate_at(&path), &sides)?,
-            );
-            Some(TlsWrite {
-                member: member.entry.name.clone(),
-                host: member.entry.address().to_owned(),
-                path,
-                sides,
-                content,
-            })
-        };
-        files.into_iter().filter_map(write).collect()
-    }
-
-    fn changed_content(
-        &self,
-        present: Option<&Certificate>,
-        sides: &BTreeSet<TlsSide>,
-    ) -> Option<NewAuthorities> {
-        let wanted: Vec<_> = sides.iter().flat_map(|side| self.to_trust(*side)).collect();
-        let present = present.into_iter().flat_map(Certificate::all);
-        let (mut kept, dropped): (Vec<_>, Vec<_>) =
-            present.partition(|own| wanted.iter().any(|ca| covers(own, ca)));
-
-        let mut adds = Vec::new();
-        for ca in wanted {
-            if !kept.iter().any(|own| covers(own, ca)) {
-                adds.push(ca.subject.name.clone());
-                kept.push(ca);
-            }
-        }
-        let drops: Vec<_> = dropped.iter().map(|ca| ca.subject.name.clone()).collect();
-        let pem = kept.into_iter().map(Certificate::to_pem).collect();
-        (!adds.is_empty() || !drops.is_empty()).then_some(NewAuthorities { pem, adds, drops })
-    }
-
-    /// Returns the CAs to trust on one side. A cluster may have its servers signed by a CA whose clients it does not
-    /// accept, and that must stay so.
-    fn to_trust(&self, side: TlsSide) -> Vec<&Certificate> {
-        let authorities = self.authorities.of(side);
-        let rejects_issuer = |member: &MemberTls<'_>| {
-            let file = |ending| member.facts.certificate_at(&member.path(side, ending)?);
-            file("CERT_FILE").zip(file("TRUSTED_CA_FILE")).is_some_and(|(own, trusted)| {
-                own.is_issued_by(&authorities.issuer) && !authorities.is_accepted_by(trusted)
-            })
-        };
-        let others: Vec<_> = authorities.trusted.iter().flat_map(Certificate::all).collect();
-        if side == TlsSide::Clients && !others.is_empty() && self.members.iter().any(rejects_issuer)
-        {
-            return others;
-        }
-        authorities.all().collect()
+        Trust { cas: self.named().collect(), now: None }.verify_issuers(certificate, None).is_ok()
     }
 }

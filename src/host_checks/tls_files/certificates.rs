@@ -1,67 +1,22 @@
-//! When a member needs a new certificate, and what that certificate says.
+//! What a member's new certificate says.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use crate::base::url::{Url, Urls, canonical_host, is_localhost};
+use crate::access::chain::KeyPurpose;
+use crate::base::url::{canonical_host, is_localhost};
 use crate::etcd_config::SettingName;
 use crate::evidence::hosts::{
-    Certificate, CertificateSubject, CertifiedKey, FileState, NewCertificate, ReasonToIssue,
-    TlsContent, TlsWrite,
+    Certificate, CertificateSubject, CertifiedKey, NewCertificate, TlsContent, TlsWrite,
 };
-use crate::host_checks::tls_files::{ClusterTls, MemberTls};
+use crate::host_checks::tls_files::certificate_files::{CertificateFile, files_of, hosts_of};
+use crate::host_checks::tls_files::members::{ClusterTls, MemberTls};
+use crate::host_checks::tls_files::reasons::WantedNames;
+use crate::plan::start_settings::tls_defaults::MEMBER_MARKER;
 use crate::plan::start_settings::urls;
 use crate::topology::TlsSide;
 
 /// The longest common name that X.509 allows.
 const LONGEST_COMMON_NAME: usize = 64;
-
-/// One of the four settings that name a certificate.
-#[derive(Clone, Copy)]
-struct Usage {
-    side: TlsSide,
-    /// Whether the member only dials with the certificate, and does not serve it.
-    is_for_dialing: bool,
-}
-
-/// A certificate file of one member, with all that it is used for.
-struct CertificateFile {
-    path: String,
-    key_path: String,
-    usages: Vec<Usage>,
-}
-
-impl Usage {
-    fn all() -> impl Iterator<Item = Self> {
-        TlsSide::BOTH
-            .into_iter()
-            .flat_map(|side| [false, true].map(|is_for_dialing| Self { side, is_for_dialing }))
-    }
-
-    fn path(self, member: &MemberTls<'_>, ending: &str) -> Option<String> {
-        let prefix = if self.is_for_dialing { "CLIENT_" } else { "" };
-        member.path(self.side, &format!("{prefix}{ending}"))
-    }
-}
-
-impl CertificateFile {
-    fn sides(&self) -> BTreeSet<TlsSide> {
-        self.usages.iter().map(|usage| usage.side).collect()
-    }
-
-    fn has_key(&self, member: &MemberTls<'_>) -> bool {
-        let key = member.facts.readiness.files.get(&self.key_path);
-        !matches!(key, Some(FileState::Missing | FileState::Empty))
-    }
-
-    fn has_other_key(&self, member: &MemberTls<'_>) -> bool {
-        let mut pairs = member.facts.readiness.key_pairs.iter();
-        pairs.any(|pair| pair.certificate == self.path && !pair.matches)
-    }
-
-    fn serves(&self, side: TlsSide) -> bool {
-        self.usages.iter().any(|usage| usage.side == side && !usage.is_for_dialing)
-    }
-}
 
 impl ClusterTls<'_> {
     /// Returns the certificates that a member needs.
@@ -86,30 +41,43 @@ impl ClusterTls<'_> {
         file: &CertificateFile,
     ) -> Option<NewCertificate> {
         let peers = if member.is_new { self.certificates_of_peers(file) } else { Vec::new() };
-        let mut names = self.needed_names(member, file);
-        names.extend(self.shared_names(&peers));
-        let reason = self.reason_to_issue(member, file, &names)?;
+        let wanted = self.wanted_names(member, file, &peers);
+        let reason = self.reason_to_issue(member, file, &wanted)?;
 
         // Anybody can make a certificate, so only one from the file's CAs vouches for its subject, names and key.
-        let old = member.facts.certificate_at(&file.path).filter(|old| self.vouches_for(old, file));
+        let old = member.facts.certificate_at(&file.path);
+        let old = old.filter(|old| self.vouches_for(member, old, file));
         let key = match self.certificate_of_key(member, file) {
             Some(holder) => CertifiedKey::Kept(holder.der.clone()),
             None if needs_rsa(member) => CertifiedKey::NewRsa,
             None => CertifiedKey::NewEcdsa,
         };
-        match old {
-            Some(old) => names.extend(old.names.iter().cloned()),
-            None => names.extend(usual_names(member, file)),
+
+        let issuer = &self.authorities.of(file.signing_side()).issuer;
+        let mut names = wanted.needed;
+        names.extend(old.map_or_else(|| usual_names(member, file), |old| old.names.clone()));
+        names.retain(|name| !wanted.dropped.contains(&canonical_host(name)));
+        // etcd checks the address of a peer only if its certificate has names, so the marker must not be the first.
+        if file.sides().contains(&TlsSide::Peers)
+            && !names.is_empty()
+            && !issuer.all().any(|ca| ca.forbids_name(MEMBER_MARKER))
+        {
+            names.insert(MEMBER_MARKER.to_owned());
         }
 
+        let is_for = |purpose: KeyPurpose| {
+            old.is_none_or(|old| purpose.is_allowed_by(old))
+                || file.purposes(member).any(|needed| needed == purpose)
+        };
         Some(NewCertificate {
             reason,
             subject: old.map_or_else(|| new_subject(member, file, &peers), subject_of),
             names,
-            is_for_servers: old.is_none_or(|old| !old.lacks_server_auth),
-            is_for_clients: old.is_none_or(|old| old.is_for_clients),
+            is_for_servers: is_for(KeyPurpose::Server),
+            is_for_clients: is_for(KeyPurpose::Client),
             key_path: file.key_path.clone(),
             key,
+            further_chain: further_chain(issuer, old.or(peers.first().copied())),
         })
     }
 
@@ -122,65 +90,72 @@ impl ClusterTls<'_> {
         let sharing =
             files_of(member).filter(|it| it.key_path == file.key_path && it.key_path != it.path);
         sharing.filter(|it| it.has_key(member) && !it.has_other_key(member)).find_map(|it| {
-            member.facts.certificate_at(&it.path).filter(|old| self.vouches_for(old, &it))
+            member.facts.certificate_at(&it.path).filter(|old| self.vouches_for(member, old, &it))
         })
     }
 
-    fn reason_to_issue(
+    /// A CA that has expired vouches too, as long as the member has not loaded another.
+    fn vouches_for(
         &self,
         member: &MemberTls<'_>,
+        certificate: &Certificate,
         file: &CertificateFile,
-        names: &BTreeSet<String>,
-    ) -> Option<ReasonToIssue> {
-        let readiness = &member.facts.readiness;
-        let Some(old) = member.facts.certificate_at(&file.path).filter(|_| file.has_key(member))
-        else {
-            // A file that only the unit's user cannot read may be a good one.
-            let is_unread =
-                !member.is_new && readiness.files.get(&file.path) == Some(&FileState::Unreadable);
-            return (!is_unread).then_some(ReasonToIssue::Missing);
-        };
-
-        let seconds_left = readiness.time.map(|now| old.expires - now);
-        let third = i64::try_from(self.tls.lifetime.0.as_secs() / 3).unwrap_or(i64::MAX);
-        let issuer = &self.authorities.of(*file.sides().first()?).issuer;
-        let reasons = [
-            (ReasonToIssue::OtherKey, file.has_other_key(member)),
-            (ReasonToIssue::Expired, seconds_left.is_some_and(|left| left < 0)),
-            (ReasonToIssue::OtherIssuer, !old.is_issued_by(issuer)),
-            (ReasonToIssue::LacksName, !names.iter().all(|name| old.is_for(name))),
-            (ReasonToIssue::Age, seconds_left.is_some_and(|left| left < third)),
-        ];
-        reasons.into_iter().find_map(|(reason, holds)| holds.then_some(reason))
-    }
-
-    fn vouches_for(&self, certificate: &Certificate, file: &CertificateFile) -> bool {
-        let is_signed = file
-            .usages
-            .iter()
-            .any(|usage| self.authorities.of(usage.side).have_signed(certificate));
+    ) -> bool {
+        let is_signed = file.sides().into_iter().any(|side| {
+            self.authorities.of(side).have_signed(certificate)
+                || (member.trusts_only_expired(side) && !member.trusted_issuers(side).is_empty())
+        });
         is_signed && !certificate.is_authority()
     }
 
-    /// Returns the names without which the member cannot be reached.
-    fn needed_names(&self, member: &MemberTls<'_>, file: &CertificateFile) -> BTreeSet<String> {
-        let mut names = BTreeSet::new();
+    /// Returns the names without which the member cannot be reached, and those that the file has dropped.
+    fn wanted_names(
+        &self,
+        member: &MemberTls<'_>,
+        file: &CertificateFile,
+        peers: &[&Certificate],
+    ) -> WantedNames {
+        let (mut needed, mut dropped) = (BTreeSet::new(), BTreeSet::new());
         if file.serves(TlsSide::Clients) {
-            names.extend(hosts_of(&member.entry.client_urls));
-            names.extend(self.tls.names.iter().map(|name| canonical_host(name)));
+            needed.extend(hosts_of(&member.entry.client_urls));
+            needed.extend(self.listed_names());
+            dropped = self.dropped_names();
         }
         if file.serves(TlsSide::Peers) {
-            names.extend(hosts_of(&member.entry.peer_urls));
+            needed.extend(hosts_of(&member.entry.peer_urls));
         }
-        names
+        if self.needs_marker(member, file) {
+            needed.extend(hosts_of(&member.entry.peer_urls).chain([MEMBER_MARKER.to_owned()]));
+        }
+
+        let usual = usual_names(member, file);
+        dropped.retain(|name| !needed.contains(name) && !usual.contains(name));
+        let shared = self.shared_names(peers).into_iter();
+        needed.extend(shared.filter(|name| !dropped.contains(&canonical_host(name))));
+        WantedNames { needed, dropped }
+    }
+
+    /// Whether a member demands the marker of its peers, now or after its next start, and this certificate has no other name
+    /// that would do.
+    fn needs_marker(&self, member: &MemberTls<'_>, file: &CertificateFile) -> bool {
+        let old = member.facts.certificate_at(&file.path);
+        let demands = |peer: &MemberTls<'_>| {
+            let ports = [peer.present_port(TlsSide::Peers), peer.next_port(TlsSide::Peers)];
+            ports.into_iter().filter_map(|port| port.allowed_names()).any(|allowed| {
+                allowed.each().any(|name| name == MEMBER_MARKER)
+                    && old.is_none_or(|old| !allowed.fit(old))
+            })
+        };
+        file.sides().contains(&TlsSide::Peers) && (demands(member) || self.peers().any(demands))
     }
 
     /// Returns the certificates that the other members have for the same usage.
     fn certificates_of_peers(&self, file: &CertificateFile) -> Vec<&Certificate> {
         let all = self.members.iter().filter_map(|peer| {
-            peer.facts.certificate_at(&file.usages.first()?.path(peer, "CERT_FILE")?)
+            let own = peer.facts.certificate_at(&file.usages.first()?.path(peer, "CERT_FILE")?)?;
+            self.vouches_for(peer, own, file).then_some(own)
         });
-        all.filter(|certificate| self.vouches_for(certificate, file)).collect()
+        all.collect()
     }
 
     /// Returns the names that all peers share, such as a load balancer's. With some installers, one certificate also lists
@@ -208,21 +183,14 @@ impl ClusterTls<'_> {
     }
 }
 
-fn files_of(member: &MemberTls<'_>) -> impl Iterator<Item = CertificateFile> {
-    let mut files = BTreeMap::new();
-    for usage in Usage::all() {
-        if let Some((path, key_path)) =
-            usage.path(member, "CERT_FILE").zip(usage.path(member, "KEY_FILE"))
-        {
-            let file = CertificateFile { path: path.clone(), key_path, usages: Vec::new() };
-            files.entry(path).or_insert(file).usages.push(usage);
-        }
-    }
-    files.into_values()
-}
-
-fn hosts_of(urls: &Urls) -> impl Iterator<Item = String> {
-    urls.iter().filter(|url| !url.is_socket() && !url.is_wildcard()).map(Url::canonical_host)
+/// Returns the intermediates that an `old` certificate is sent with, above those in the topology file. Clients that trust only
+/// the root need them.
+fn further_chain(issuer: &Certificate, old: Option<&Certificate>) -> Vec<String> {
+    let sent = old.into_iter().flat_map(|old| &old.following);
+    let others = sent.filter(|ca| issuer.all().all(|own| !own.is_same_ca(ca)));
+    let whole = issuer.with_chain_from(issuer.following.iter().chain(others));
+    let further = whole.intermediates().filter(|ca| issuer.all().all(|own| own.der != ca.der));
+    further.map(Certificate::to_pem).collect()
 }
 
 /// Returns the further names of a first certificate: where the member listens, and those that its peers insist on.

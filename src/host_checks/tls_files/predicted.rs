@@ -4,7 +4,7 @@ use crate::evidence::hosts::{
     Certificate, CertificateParty, FileState, HostFacts, MemberSites, SiteProbeResult, TlsContent,
     TlsWrite,
 };
-use crate::host_checks::tls_files::ClusterTls;
+use crate::host_checks::tls_files::members::ClusterTls;
 
 pub(super) fn after(
     hosts: &MemberSites,
@@ -27,11 +27,16 @@ pub(super) fn after(
 fn apply(write: &TlsWrite, facts: &mut HostFacts, cluster: &ClusterTls<'_>) {
     let readiness = &mut facts.readiness;
     let certificate = match &write.content {
-        TlsContent::Authorities(new) => Certificate::from_pem(&new.pem),
+        TlsContent::Authorities(new) => {
+            if let Some(FileState::Certificate(old)) = readiness.files.get(&write.path) {
+                readiness.loaded_cas.entry(write.path.clone()).or_insert_with(|| old.clone());
+            }
+            Certificate::from_pem(&new.pem)
+        }
         TlsContent::Certificate(new) => {
             let issuer = &cluster.authorities.of(write.signing_side()).issuer;
             let (now, lifetime) =
-                (readiness.time.unwrap_or_default(), cluster.tls.lifetime.0.as_secs());
+                (cluster.now().unwrap_or_default(), cluster.tls.lifetime.0.as_secs());
             Some(Certificate {
                 begins: 0,
                 expires: now.saturating_add_unsigned(lifetime),
@@ -39,9 +44,10 @@ fn apply(write: &TlsWrite, facts: &mut HostFacts, cluster: &ClusterTls<'_>) {
                 is_for_clients: new.is_for_clients,
                 lacks_server_auth: !new.is_for_servers,
                 subject: CertificateParty { name: new.subject.name(), key_id: None },
-                issuer: issuer.subject.clone(),
+                // A renewed CA may have another key id, and only a signature could show that it is the same.
+                issuer: CertificateParty { name: issuer.subject.name.clone(), key_id: None },
                 der: String::new(),
-                following: issuer.intermediates().cloned().collect(),
+                following: new.chain(issuer),
             })
         }
     };

@@ -5,47 +5,32 @@
 
 use std::collections::BTreeSet;
 
-use crate::base::amount::date;
+use crate::access::chain::{KeyPurpose, Trust};
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{HintPremise, HintTask};
 use crate::base::text::listed;
 use crate::base::url::{Url, Urls};
-use crate::evidence::hosts::{Certificate, MemberSites, TlsWrite};
-use crate::host_checks::tls_files::{ClusterTls, MemberTls};
+use crate::evidence::hosts::{Certificate, MemberSites, NewAuthorities, TlsWrite};
+use crate::host_checks::tls_files::members::{ClusterTls, MemberTls};
 use crate::topology::TlsSide;
 
-/// Returns the refusals for these writes, or else what the operator has to know about them.
+/// Refuses the writes that skip a stage, and says what clients must do for the others.
 pub(super) fn findings(
     cluster: &ClusterTls<'_>,
     writes: &[TlsWrite],
     hosts: &MemberSites,
 ) -> Vec<Finding> {
-    if let Some(jump) = jump_to_https(cluster) {
-        return vec![jump];
-    }
-
-    let mut refusals = Vec::from_iter(two_issuers(cluster, writes));
-    let mut warnings = Vec::new();
+    let mut findings = Vec::new();
     for side in TlsSide::BOTH {
-        let change = SideChange {
-            cluster,
-            side,
-            writes: writes.iter().filter(|it| it.sides.contains(&side)).collect(),
-        };
+        let writes = writes.iter().filter(|it| it.sides.contains(&side)).collect();
+        let change = SideChange { cluster, side, writes };
         let refusal = change
-            .expired_issuer()
-            .or_else(|| change.restricted_issuer())
-            .or_else(|| change.untrusted_issuer())
+            .untrusted_issuer()
             .or_else(|| change.of_kubernetes(hosts))
-            .or_else(|| change.dropped_too_early())
-            .or_else(|| change.locks_clients_out());
-        refusals.extend(refusal);
-        warnings.extend(change.expiring_issuer());
-        warnings.extend(change.what_clients_need().filter(|_| side == TlsSide::Clients));
+            .or_else(|| change.dropped_too_early());
+        findings.extend(refusal);
+        findings.extend(change.what_clients_need().filter(|_| side == TlsSide::Clients));
     }
-
-    let mut findings = if refusals.is_empty() { warnings } else { refusals };
-    findings.dedup_by(|one, other| one.is_same_as(other));
     findings
 }
 
@@ -70,25 +55,6 @@ pub(super) fn jump_to_https(cluster: &ClusterTls<'_>) -> Option<Finding> {
     )
 }
 
-/// One file cannot hold the certificates of two CAs.
-fn two_issuers(cluster: &ClusterTls<'_>, writes: &[TlsWrite]) -> Option<Finding> {
-    let [clients, peers] = TlsSide::BOTH.map(|side| &cluster.authorities.of(side).issuer.der);
-    let serves_both = |member: &&MemberTls<'_>| {
-        let [clients, peers] = TlsSide::BOTH.map(|side| member.path(side, "CERT_FILE"));
-        clients.is_some() && clients == peers
-    };
-    let of_write = writes
-        .iter()
-        .find(|write| write.certificate().is_some() && write.sides.len() > 1)
-        .map(|it| &it.member);
-    let member = cluster.members.iter().find(serves_both).map(|it| &it.entry.name).or(of_write)?;
-    (clients != peers).then(|| {
-        Code::CannotIssue
-            .refusal(format!("{member} has one certificate for clients and peers, but `tls.peer` names a second CA"))
-            .help("delete `tls.peer`, or give the peers their own `ETCD_PEER_CERT_FILE` and `ETCD_PEER_KEY_FILE` in `host.env`")
-    })
-}
-
 /// What a plan writes for one side.
 struct SideChange<'a> {
     cluster: &'a ClusterTls<'a>,
@@ -101,94 +67,27 @@ impl SideChange<'_> {
         &self.cluster.authorities.of(self.side).issuer
     }
 
-    /// The part of the topology file that has this side's CA.
-    fn section(&self) -> &'static str {
-        if self.side == TlsSide::Peers && self.cluster.tls.peer.is_some() {
-            "tls.peer"
-        } else {
-            "tls"
-        }
-    }
-
     fn issues(&self) -> bool {
         self.writes.iter().any(|write| write.certificate().is_some())
     }
 
-    fn file<'m>(&self, member: &'m MemberTls<'_>, ending: &str) -> Option<&'m Certificate> {
-        member.facts.certificate_at(&member.path(self.side, ending)?)
-    }
-
     /// Returns a member's certificate that is not from the issuer, if the plan issues any.
     fn of_other_issuer(&self) -> Option<&Certificate> {
-        let mut all = self.cluster.peers().filter_map(|member| self.file(member, "CERT_FILE"));
+        let ports = self.cluster.peers().map(|member| member.next_port(self.side));
+        let mut all = ports.filter_map(|port| Some(port.certificate(KeyPurpose::Server)?.content));
         all.find(|certificate| self.issues() && !certificate.is_issued_by(self.issuer()))
     }
 
-    /// Returns the subjects of the CAs that existing members gain, and of those that they lose.
-    fn changed_trust(&self) -> [BTreeSet<String>; 2] {
-        let had_file = |write: &&&TlsWrite| {
-            let mut members = self.cluster.members.iter();
-            members.any(|it| {
-                it.entry.name == write.member && it.facts.certificate_at(&write.path).is_some()
-            })
-        };
-        let changes: Vec<_> =
-            self.writes.iter().filter(had_file).filter_map(|write| write.authorities()).collect();
-        let quoted = |name: &String| format!("`{name}`");
-        [
-            changes.iter().flat_map(|it| &it.adds).map(quoted).collect(),
-            changes.iter().flat_map(|it| &it.drops).map(quoted).collect(),
-        ]
+    fn new_ca_file(&self, member: &MemberTls<'_>) -> Option<&NewAuthorities> {
+        self.writes.iter().filter(|write| member.owns(write)).find_map(|write| write.authorities())
     }
 
-    /// The hosts' clocks count, because they judge the certificates.
-    fn now(&self) -> Option<i64> {
-        self.cluster.members.iter().filter_map(|member| member.facts.readiness.time).max()
-    }
-
-    fn expired_issuer(&self) -> Option<Finding> {
-        let Certificate { subject, expires, .. } = self.issuer();
-        (self.issues() && *expires < self.now()?).then(|| {
-            Code::CannotIssue
-                .refusal(format!("the CA `{}` expired on {}", subject.name, date(*expires)))
-                .help(format!(
-                    "renew its certificate with the same key, and name the new one in `{}.ca`",
-                    self.section()
-                ))
-        })
-    }
-
-    /// Go applies the usages of each CA to all certificates below it. Members would notice only at their next start.
-    fn restricted_issuer(&self) -> Option<Finding> {
-        let mut issued = self.writes.iter().filter_map(|write| write.certificate());
-        let (ca, usage) = issued.find_map(|new| {
-            self.issuer().all().find_map(|ca| {
-                let lacks = [
-                    ("keyCertSign", ca.lacks_signing_usage()),
-                    ("serverAuth", new.is_for_servers && ca.lacks_server_auth),
-                    ("clientAuth", new.is_for_clients && !ca.is_for_clients),
-                ];
-                lacks.into_iter().find_map(|(usage, is_lacking)| is_lacking.then_some((ca, usage)))
-            })
-        })?;
-        Some(
-            Code::CannotIssue
-                .refusal(format!("the usages of the CA `{}` lack `{usage}`", ca.subject.name))
-                .detail("etcd would reject the certificates that it signs")
-                .help(format!("name a CA without that restriction in `{}.ca`", self.section())),
-        )
-    }
-
-    /// A certificate may outlive its CA, so that an old CA causes no endless renewals.
-    fn expiring_issuer(&self) -> Option<Finding> {
-        let Certificate { subject, expires, .. } = self.issuer();
-        (*expires < self.now()?.saturating_add_unsigned(self.cluster.tls.lifetime.0.as_secs() / 3))
-            .then(|| {
-                Code::AuthorityExpires
-                    .warning(format!("the CA `{}` expires on {}", subject.name, date(*expires)))
-                    .detail("no certificate from it is valid after that")
-                    .help("rotate the CA before then: see `etcdplan explain E0361`")
-            })
+    /// Returns the subjects of the CAs that `which` selects, in the changes to the CA files that members have.
+    fn changed(&self, which: fn(&NewAuthorities) -> &Vec<String>) -> BTreeSet<String> {
+        let members = self.cluster.members.iter();
+        let had_file = members.filter(|it| it.present_port(self.side).trust().is_some());
+        let changes = had_file.filter_map(|member| self.new_ca_file(member));
+        changes.flat_map(which).map(|name| format!("`{name}`")).collect()
     }
 
     /// Refuses certificates that a running member would reject. Clients may use another CA than the servers do, so that side
@@ -199,77 +98,91 @@ impl SideChange<'_> {
             return None;
         }
 
-        let authorities = self.cluster.authorities.of(self.side);
         let rejects = |member: &&MemberTls<'_>| {
-            let Some(trusted) = self.file(member, "TRUSTED_CA_FILE") else { return false };
-            !authorities.is_accepted_by(trusted)
-                || (old.is_some() && member.facts.unloaded_authority().is_some())
+            // Such a member accepts nobody now, and has the file's CAs after its next start.
+            if member.trusts_only_expired(self.side) {
+                return false;
+            }
+            let mut all = [member.present_port(self.side), member.next_port(self.side)]
+                .into_iter()
+                .filter_map(|port| port.trust());
+            let is_unloaded = old.is_some() && member.facts.unloaded_authority().is_some();
+            all.any(|trust| is_unloaded || !trust.admits(self.issuer()))
         };
         let member = self.cluster.peers().find(rejects)?;
-        let (section, name) = (self.section(), &self.issuer().subject.name);
+        let (section, name) = (self.cluster.tls.section(self.side), &self.issuer().subject.name);
+        let of_old = |old: &Certificate| {
+            format!("the certificate of {} is from `{}`", member.name(), old.issuer.name)
+        };
+        let rotate = format!(
+            "to rotate the CA, keep the present one there, and first apply the file with the new one in `{section}.trust`"
+        );
         let mut refusal = Code::SkippedTlsStage
             .refusal(format!("the members do not trust the CA `{name}` yet"))
-            .details(old.map(|old| format!("the certificate of {} is from `{}`", member.entry.name, old.issuer.name)))
-            .help(HintPremise::Mistake.say(format!("name the cluster's present CA in `{section}.ca`")))
-            .help(HintTask::TrustNewCa.say(format!("to rotate the CA, keep the present one there, and first apply the file with the new one in `{section}.trust`")));
+            .details(old.map(of_old))
+            .help(
+                HintPremise::Mistake
+                    .say(format!("name the cluster's present CA in `{section}.ca`")),
+            )
+            .help(HintTask::TrustNewCa.say(rotate));
         if self.side == TlsSide::Peers && self.cluster.tls.peer.is_none() {
             refusal = refusal.help("if the peers have a CA of their own, name it in `tls.peer`");
         }
         Some(refusal)
     }
 
-    /// Refuses to drop a CA while a member's certificate is from it.
+    /// Refuses a CA file that rejects a certificate which a member has now, or all that its present one accepts.
     fn dropped_too_early(&self) -> Option<Finding> {
-        let authorities = self.cluster.authorities.of(self.side);
-        let changes_trust = self.writes.iter().any(|write| write.authorities().is_some());
-        let depends = |member: &MemberTls<'_>| {
-            let (own, trusted) =
-                (self.file(member, "CERT_FILE")?, self.file(member, "TRUSTED_CA_FILE")?);
-            let is_trusted = trusted.all().any(|ca| own.is_issued_by(ca));
-            (is_trusted && !authorities.have_signed(own))
-                .then(|| (member.entry.name.clone(), own.issuer.name.clone()))
-        };
-        let (member, old) = self.cluster.peers().find_map(depends).filter(|_| changes_trust)?;
-        Some(
-            Code::SkippedTlsStage
-                .refusal(format!(
-                    "the file drops the CA `{old}`, but the members' certificates are from it"
-                ))
-                .detail(format!("{member} has one, and clients may too"))
-                .help(HintTask::KeepOldCa.say(format!(
-                    "first apply the file with that CA in `{}.trust`",
-                    self.section()
-                ))),
-        )
+        self.cluster.members.iter().find_map(|member| {
+            let before = member.present_port(self.side).trust()?;
+            let file = Certificate::from_pem(&self.new_ca_file(member)?.pem)?;
+            let after = Trust::in_file(&file, before.now);
+            self.rejected_member(&before, &after).or_else(|| self.rejects_all(&before, &after))
+        })
     }
 
-    /// Refuses to drop every CA that a member trusts. Its clients may have another CA than its own certificate has.
-    fn locks_clients_out(&self) -> Option<Finding> {
-        let authorities = self.cluster.authorities.of(self.side);
-        let loses_all = |member: &MemberTls<'_>| {
-            let path = member.path(self.side, "TRUSTED_CA_FILE")?;
-            self.writes.iter().find(|it| it.member == member.entry.name && it.path == path)?;
-            let trusted = member.facts.certificate_at(&path)?;
-            (!authorities.share_any_with(trusted)).then(|| (path, trusted.subject.name.clone()))
-        };
-        let (path, name) = self.cluster.members.iter().find_map(loses_all)?;
-        Some(
-            Code::SkippedTlsStage
-                .refusal(format!(
-                    "the file drops `{name}`, and every other CA that the members trust"
-                ))
-                .detail("every client would be rejected")
-                .help(HintTask::KeepOldCa.say(format!(
-                    "copy `{path}` from a host, and list it in `{}.trust`",
-                    self.section()
-                ))),
-        )
+    fn rejected_member<'t>(&'t self, before: &Trust<'t>, after: &Trust<'t>) -> Option<Finding> {
+        let (member, own, fault) = self.cluster.peers().find_map(|member| {
+            let own = member.present_port(self.side).certificate(KeyPurpose::Server)?.content;
+            before.verify_issuers(own, None).ok()?;
+            Some((member.name(), own, after.verify_issuers(own, None).err()?))
+        })?;
+
+        let old = &own.issuer.name;
+        if after.cas.iter().any(|ca| own.is_issued_by(ca)) {
+            let message = format!("the file's copy of the CA `{old}` would reject the members");
+            let help =
+                "renew the CA's certificate with the dates and the extensions that they need";
+            return Some(Code::CannotIssue.refusal(message).detail(fault.to_string()).help(help));
+        }
+        let message =
+            format!("the file drops the CA `{old}`, but the members' certificates are from it");
+        let refusal = Code::SkippedTlsStage.refusal(message);
+        Some(self.keep_old_ca(refusal.detail(format!("{member} has one, and clients may too"))))
+    }
+
+    /// A member's clients may have another CA than its own certificate has.
+    fn rejects_all<'t>(&self, before: &Trust<'t>, after: &Trust<'t>) -> Option<Finding> {
+        let valid: Vec<_> = before.cas.iter().filter(|ca| !before.is_out_of_date(ca)).collect();
+        let name = &valid.first()?.subject.name;
+        let stays = valid.iter().any(|ca| after.includes(ca))
+            || after.cas.iter().any(|ca| before.admits(ca));
+        let message = format!("the file drops `{name}`, and every other CA that the members trust");
+        let refusal = Code::SkippedTlsStage.refusal(message);
+        (!stays).then(|| self.keep_old_ca(refusal.detail("every client would be rejected")))
+    }
+
+    fn keep_old_ca(&self, refusal: Finding) -> Finding {
+        let section = self.cluster.tls.section(self.side);
+        let help = format!("first apply the file with that CA in `{section}.trust`");
+        refusal.help(HintTask::KeepOldCa.say(help))
     }
 
     /// An API server has its own copy of etcd's CA, and a client certificate from it.
     fn of_kubernetes(&self, hosts: &MemberSites) -> Option<Finding> {
         let is_rotation = self.of_other_issuer().is_some()
-            || self.changed_trust().iter().any(|it| !it.is_empty());
+            || !self.changed(|it| &it.adds).is_empty()
+            || !self.changed(|it| &it.drops).is_empty();
         let (host, _) = hosts.api_servers().pop_first().filter(|_| is_rotation)?;
         Some(
             Code::KubernetesUsesCa
@@ -280,26 +193,29 @@ impl SideChange<'_> {
     }
 
     fn what_clients_need(&self) -> Option<Finding> {
-        let [adds, drops] = self.changed_trust();
         let mut needs = Vec::new();
         if self.of_other_issuer().is_some() {
-            needs.push(format!(
-                "before this apply, every client must trust `{}`",
-                self.issuer().subject.name
-            ));
+            let name = &self.issuer().subject.name;
+            needs.push(format!("before this apply, every client must trust `{name}`"));
         }
-        if !drops.is_empty() {
-            needs.push(format!(
-                "before this apply, no client may still have a certificate from {}",
-                listed(drops)
-            ));
+        let mut add = |cas: BTreeSet<String>, words: fn(String) -> String| {
+            needs.extend((!cas.is_empty()).then(|| words(listed(cas))));
+        };
+        add(self.changed(|it| &it.drops), |cas| {
+            format!("before this apply, no client may still have a certificate from {cas}")
+        });
+        if self.of_other_issuer().is_none() {
+            add(self.changed(|it| &it.adds), |cas| {
+                format!(
+                    "before the members' certificates come from {cas}, every client must trust it"
+                )
+            });
         }
-        if !adds.is_empty() {
-            needs.push(format!(
-                "before the members' certificates come from {}, every client must trust it",
-                listed(adds)
-            ));
-        }
+        add(self.changed(|it| &it.renews), |cas| {
+            format!(
+                "clients keep their certificates, but need the renewed certificate of {cas} before their copy expires"
+            )
+        });
         (!needs.is_empty()).then(|| {
             Code::ClientsMustFollow.warning("this plan changes the cluster's CAs").details(needs)
         })

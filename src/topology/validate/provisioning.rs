@@ -41,12 +41,13 @@ fn install(section: &Install, out: &mut TopologyFindings) {
 }
 
 fn tls(section: &Tls, out: &mut TopologyFindings) {
+    // Stored files may have less than a day, so only a plan refuses that.
     let lifetimes = TimeSpan::minutes::<1>()..=TimeSpan::minutes::<{ 100 * 366 * 24 * 60 }>();
     if !lifetimes.contains(&section.lifetime) {
         out.invalid_value(
             "/tls",
             "lifetime",
-            "write a duration from `1m` to `100y`, such as `90d`",
+            "write a duration from `1d` to `100y`, such as `90d`",
         );
     }
 

@@ -122,7 +122,10 @@ impl Reader<'_> {
             HintTask::FixCause => Work::Chores(self.fix_causes()),
             // The world has no firewalls, no wrong addresses and no unknown faults. `next_advice` asks `status --hosts` for
             // the command that continues a restore.
-            HintTask::CorrectSetup | HintTask::ContinueRestore => Work::Impossible,
+            HintTask::CorrectSetup
+            | HintTask::ContinueRestore
+            | HintTask::CorrectClocks
+            | HintTask::RenewCa => Work::Impossible,
             HintTask::CorrectSetting => mend(FaultKind::BadSetting),
             HintTask::WriteOwnAddress => on_each_host(Chore::WriteOwnAddress),
             HintTask::DeleteForceNewCluster => on_each_host(Chore::DeleteForce),

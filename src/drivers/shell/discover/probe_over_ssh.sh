@@ -96,6 +96,13 @@ originals() {
   done
 }
 
+# The CAs and names that etcdplan has taken from the topology file, in one file for each TLS file.
+tls_records() {
+  for file in /var/lib/etcdplan/tls/*.json; do
+    [ ! -f "$file" ] || encoded record "$file"
+  done
+}
+
 units() {
   systemctl show --property Id,Names,LoadState,ActiveState,UnitFileState,MainPID,WantedBy,RequiredBy \
     --property NeedDaemonReload,EnvironmentFiles -- "$@"
@@ -254,6 +261,15 @@ readable() {
     sed -n '/BEGIN CERTIFICATE/,/END CERTIFICATE/p' "$1"
   fi
 }
+
+# The certificates that a file had before etcdplan replaced it, unless somebody has changed it since.
+replaced() (
+  file=$(readlink -m "$1")
+  previous=${file%/*}/.${file##*/}.previous
+  if [ -f "$previous" ] && [ "$(stat -c %Z "$previous")" -ge "$(stat -c %Y "$file")" ]; then
+    sed -n '/BEGIN CERTIFICATE/,/END CERTIFICATE/p' "$previous"
+  fi
+)
 
 file_times() {
   [ -f "$1" ] || return

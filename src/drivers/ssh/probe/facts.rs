@@ -78,6 +78,7 @@ impl HostInventory<'_> {
         });
 
         facts.api_server = self.api_server(target, &facts);
+        facts.tls_records.clone_from(&self.tls_records);
 
         if facts.stored.is_some() {
             let file = self.originals_of(&facts);

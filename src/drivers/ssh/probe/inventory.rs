@@ -13,7 +13,7 @@ use crate::drivers::ssh::probe::parse::{DataAndWalDirs, RawDirectory, RawProcess
 use crate::drivers::ssh::probe::session::{ProbeAnswer, ProbeSession, question};
 use crate::drivers::ssh::probe::{ProbeTarget, kubelet, parse};
 use crate::etcd_config::{FetchedFiles, SystemdManager};
-use crate::evidence::hosts::{HostIdentity, LackingTools, ListeningSocket};
+use crate::evidence::hosts::{HostIdentity, LackingTools, ListeningSocket, TlsRecord};
 use crate::topology::MemberSpec;
 
 /// The most rounds of fetching files. Each fetched file may name further ones.
@@ -32,6 +32,7 @@ enum InventoryQuestion {
     Units,
     Engines,
     Originals,
+    TlsRecords,
 }
 
 pub(super) struct HostInventory<'a> {
@@ -54,6 +55,7 @@ pub(super) struct HostInventory<'a> {
     pub files: FetchedFiles,
     /// The host's files of saved original settings, by file name.
     pub originals: ProbeAnswer,
+    pub tls_records: BTreeMap<String, TlsRecord>,
     pub installations: Vec<Installation>,
     pub directories: BTreeMap<DataAndWalDirs, RawDirectory>,
     units: Vec<UnitState>,
@@ -78,6 +80,7 @@ impl<'a> HostInventory<'a> {
             (InventoryQuestion::Units, "found_units"),
             (InventoryQuestion::Engines, "engines"),
             (InventoryQuestion::Originals, "originals"),
+            (InventoryQuestion::TlsRecords, "tls_records"),
         ];
         let answers = session
             .recall_named(questions.map(|(topic, question)| (topic, question.to_owned())).into())
@@ -134,6 +137,7 @@ impl<'a> HostInventory<'a> {
             processes,
             files: FetchedFiles::default(),
             originals: ProbeAnswer(answers.to(&InventoryQuestion::Originals).0.clone()),
+            tls_records: tls_records(answers.to(&InventoryQuestion::TlsRecords)),
             installations: Vec::new(),
             directories: BTreeMap::new(),
             resolved: BTreeMap::new(),
@@ -299,6 +303,12 @@ fn lacking_tools(host: &str, answer: &ProbeAnswer) -> Result<LackingTools, Findi
         return Ok(lacking);
     }
     Err(LackingTools::refusal(host, &[tools("probe"), lacking.steps].concat()))
+}
+
+/// A damaged record counts as absent, so that its CAs and names are left alone.
+fn tls_records(answer: &ProbeAnswer) -> BTreeMap<String, TlsRecord> {
+    let all = answer.parse("record", |it| serde_json::from_slice(&it.bytes("record")?).ok());
+    all.into_iter().map(|record: TlsRecord| (record.path.clone(), record)).collect()
 }
 
 /// Quotes a glob pattern as one shell word, leaving only its wildcards unquoted.

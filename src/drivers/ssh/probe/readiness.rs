@@ -44,6 +44,7 @@ enum ReadinessQuestion {
     ChangedFiles,
     Crashes(EventSource),
     File(String),
+    Replaced(String),
     PublicKey(String),
 }
 
@@ -54,6 +55,7 @@ impl ReadinessQuestion {
         matches!(
             self,
             Self::File(_)
+                | Self::Replaced(_)
                 | Self::PublicKey(_)
                 | Self::Version
                 | Self::ChangedFiles
@@ -134,6 +136,11 @@ impl HostInventory<'_> {
         for (path, question) in &paths {
             questions.push((ReadinessQuestion::File(path.clone()), question.clone()));
         }
+        let ca_files = facts.ca_files_of_process();
+        for path in &ca_files {
+            questions
+                .push((ReadinessQuestion::Replaced(path.clone()), question("replaced", [path])));
+        }
         let pairs = key_pairs(&values, &facts.supervisor);
         for (_, key) in &pairs {
             questions.push((PublicKey(key.clone()), question("public_key", [key])));
@@ -199,6 +206,7 @@ impl HostInventory<'_> {
             closed_folder: space.get("closed").map(str::to_owned),
             selinux: selinux::parse(answer(ReadinessQuestion::Selinux)),
             changed_files: self.changed_files(facts, answer(ReadinessQuestion::ChangedFiles)),
+            loaded_cas: BTreeMap::new(),
             key_pairs: compared.collect(),
             files: paths
                 .into_keys()
@@ -209,6 +217,7 @@ impl HostInventory<'_> {
             listeners: self.sockets_on_ports_of(&values),
             reach: reached(answer(Reach), peers, own),
         };
+        facts.add_loaded_cas(|path| &answer(ReadinessQuestion::Replaced(path.to_owned())).0);
         Ok(())
     }
 

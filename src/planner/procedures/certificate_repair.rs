@@ -1,0 +1,50 @@
+//! The plan that only replaces rejected certificates, or an expired CA. They may keep every client out, so it needs no answer
+//! from the cluster.
+
+use crate::base::finding::{Code, Finding};
+use crate::cluster::observation::Observation;
+use crate::evidence::hosts::{MemberSites, TlsWrite};
+use crate::host_checks::{preflight, tls_files};
+use crate::plan::Plan;
+use crate::plan::purpose::PlanPurpose;
+use crate::planner::draft::PlanDraft;
+use crate::topology::TopologyFile;
+
+/// Returns `None` unless the `hosts` have a fault that the file's `tls` section can repair.
+pub(crate) fn plan(
+    file: &TopologyFile,
+    live: &Observation,
+    hosts: MemberSites,
+    allow_outage: bool,
+) -> Option<Plan> {
+    file.tls.as_ref()?;
+    let mut draft = PlanDraft::new(file, live);
+    draft.begin(PlanPurpose::Renewal);
+    let has_expired_ca = tls_files::has_expired_ca(file, &hosts);
+    let is_allowed = allow_outage || (file.policy.allow_outage && file.voters().count() < 3);
+    draft.limits.allow_outage = has_expired_ca && is_allowed;
+
+    let review = tls_files::review(&draft, &hosts);
+    if !has_expired_ca && !review.writes.iter().any(TlsWrite::repairs) {
+        return None;
+    }
+    draft.add(check_cluster(file, &hosts));
+    draft.add(review.findings);
+    let section = preflight::review(&draft, &hosts, None).section(&draft, hosts, Vec::new());
+    draft.hosts = Some(section);
+    Some(draft.seal())
+}
+
+/// Refuses hosts whose data is not of the cluster that the file pins.
+fn check_cluster(file: &TopologyFile, hosts: &MemberSites) -> Option<Finding> {
+    let pinned = file.cluster.id?;
+    let mut clusters =
+        hosts.0.iter().filter_map(|site| Some((&site.host, site.data()?.owner?.cluster)));
+    let (host, found) = clusters.find(|(_, found)| *found != pinned)?;
+    Code::ClusterIdMismatch
+        .refusal("this is not the cluster in the file")
+        .detail(format!("in the file: {pinned}"))
+        .detail(format!("on `{host}`: {found}"))
+        .help("correct `cluster.id`, or the members' addresses")
+        .into()
+}
