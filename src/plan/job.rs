@@ -71,6 +71,13 @@ pub struct Approval {
     pub(crate) next_restart: Option<Box<Job>>,
 }
 
+impl Approval {
+    /// Returns the name and the new value of each setting that the job may write. `None` removes a setting.
+    pub fn changes(&self) -> impl Iterator<Item = (&str, Option<&str>)> {
+        self.settings.iter().flatten().map(|change| (change.key.as_str(), change.to.as_deref()))
+    }
+}
+
 /// The larger operation that a job belongs to. It decides whose data the job may find, and how its member starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum JobKind {

@@ -7,8 +7,7 @@ use etcdplan::internal::{PlanPurpose, StepKind};
 use strum::IntoEnumIterator as _;
 
 use crate::generator::{Errand, errand_for_plan, errand_for_step};
-use crate::laws::Alternative;
-use crate::laws::{Exemption, ProvisionKind};
+use crate::laws::{AccessChange, Alternative, Exemption, ProvisionKind};
 use crate::story::{
     Accident, Blow, FaultKind, Misdeed, Poison, PoisonSource, RepairKind, Supply, Symptom,
 };
@@ -33,6 +32,7 @@ enum Thing {
     /// `install` or `tls` has written a file in a plan with this purpose.
     ProvisionIn(PlanPurpose),
     AccidentInProvide(Accident),
+    Access(AccessChange),
     /// A plan has needed this, and the operator's machine has lacked it.
     Missing(Supply),
     /// A saved plan or an advised command was tried on a copy of the life.
@@ -87,6 +87,10 @@ impl Coverage {
         if purpose == PlanPurpose::Renewal {
             self.count(Thing::Plan(purpose), 1);
         }
+    }
+
+    pub fn count_access(&mut self, change: AccessChange) {
+        self.count(Thing::Access(change), 1);
     }
 
     pub fn count_blow_in_provide(&mut self, blow: Blow) {
@@ -173,6 +177,7 @@ fn singles() -> impl Iterator<Item = Thing> {
         .chain(ProvisionKind::iter().map(Thing::Provision))
         .chain([Change, Recovery, Bootstrap].map(Thing::ProvisionIn))
         .chain([CtrlC, CtrlCTwice, Kill, Fail, Hang].map(Thing::AccidentInProvide))
+        .chain(AccessChange::iter().map(Thing::Access))
         .chain(Supply::iter().map(Thing::Missing))
         .chain(
             PoisonSource::iter()

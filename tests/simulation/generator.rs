@@ -3,6 +3,7 @@
 //! Half of the lives with the `exec` driver reboot hosts instead of restarting members. In their mishaps, `job` is the
 //! reboot request, and `install` is the `beforeReboot` hook. Hosts with an odd number show their boot, as over ssh.
 
+mod access;
 mod bad_changes;
 mod bare_hosts;
 mod handovers;
@@ -152,6 +153,7 @@ pub fn life(seed: u64) -> (Story, Vec<Errand>) {
         lacks_record: seed % 4 == 2,
         has_bare_hosts: false,
         provisions: false,
+        unlisted: <_>::default(),
         poison: None,
         joins_stall: seed >= REAL_SEEDS && seed % 5 == 3,
         is_kubernetes: seed >= REAL_SEEDS && seed % 7 == 2,
@@ -389,7 +391,8 @@ impl Operator {
     fn new_entry(&mut self) -> Entry {
         let is_free = |number: &u8| self.file.members.iter().all(|entry| entry.number != *number);
         let free: Vec<_> = (1..=9).filter(is_free).collect();
-        Entry { has_tls: self.story.site.provisions, ..Entry::new(pick(&mut self.rng, &free)) }
+        let has_tls = self.story.site.provisions && self.file.members[0].has_tls;
+        Entry { has_tls, ..Entry::new(pick(&mut self.rng, &free)) }
     }
 
     fn fault(&mut self) -> Fault {

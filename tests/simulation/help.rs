@@ -19,7 +19,7 @@ use etcdplan::internal::{Exit, Finding, HintTask};
 
 use crate::laws::Law;
 use crate::operator::{Life, Output};
-use crate::story::{Command, Entry, File, Flags, Misdeed, Mishap, Switch};
+use crate::story::{Command, Entry, File, Flags, Misdeed, Mishap, Switch, TlsSection};
 use crate::world::{Host, Power, SECOND};
 
 use chores::Chore;
@@ -38,6 +38,8 @@ struct Advice {
     command: Command,
     /// Whether the quota in that file is meant to stay.
     sets_quota: bool,
+    /// The `tls` section of the goal, if the hint changes that for good.
+    lasting_tls: Option<TlsSection>,
 }
 
 impl Life {
@@ -91,6 +93,9 @@ impl Life {
             }
             if advice.sets_quota {
                 goal.quota = advice.file.quota;
+            }
+            if let Some(tls) = advice.lasting_tls.take() {
+                goal.tls = tls;
             }
             self.follow(&advice, None);
             if self.judge.breach.is_some() || self.has_reached(&goal) {
@@ -229,7 +234,8 @@ impl Life {
                 host.process.as_ref().map(|process| (process.minor, &process.settings.peer_urls));
             let setup = (host.power, host.starts_at_boot, &host.defects, &host.stored);
             let setup = (setup, host.lacks, host.unconfigured, host.has_other_ca);
-            let setup = (setup, &host.tls, host.process.as_ref().map(|it| &it.trusted));
+            let setup =
+                (setup, &host.tls, &host.tls_records, host.process.as_ref().map(|it| &it.trusted));
             format!(
                 "{number} {} {data:?} {process:?} {} {setup:?}",
                 host.installed,
@@ -281,7 +287,13 @@ fn without_until(command: Command) -> Command {
 
 impl Advice {
     fn new(file: &File, command: Command) -> Self {
-        Self { chores: Vec::new(), file: file.clone(), command, sets_quota: false }
+        Self {
+            chores: Vec::new(),
+            file: file.clone(),
+            command,
+            sets_quota: false,
+            lasting_tls: None,
+        }
     }
 }
 

@@ -1,5 +1,6 @@
 //! The laws as invariants. They are judged by the world's own state, and by what the command has shown.
 
+mod access;
 mod api_servers;
 mod bad_changes;
 mod effects;
@@ -27,6 +28,7 @@ use crate::story::{Blow, Fault, Target};
 use crate::world::provisions::HostFile;
 use crate::world::{Host, World};
 
+pub use access::AccessChange;
 pub use exemptions::Exemption;
 pub use provisions::{PrintedPlan, ProvisionKind};
 
@@ -44,6 +46,7 @@ pub enum Law {
     DoneMeansSeen,
     LookingDoesNoHarm,
     ABadChangeStopsEarly,
+    AccessChangesOnlyAsAsked,
     ARevertRestores,
     /// Once a run has ended, every operator gets the same remedies for its unfinished work, and they finish it.
     SameForEveryone,
@@ -106,6 +109,7 @@ pub struct Judge {
     unrecorded: BTreeMap<MemberId, Exemption>,
     /// What the advice of `doctor` must keep.
     rescue: Option<rescue::Rescue>,
+    access: access::AccessHistory,
     command: CommandRecord,
 }
 

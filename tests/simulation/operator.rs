@@ -74,8 +74,10 @@ impl Life {
             World::new(&story.file, !story.site.lacks_record && !story.site.refreshes());
         world.joins_stall = story.site.joins_stall;
         world.has_bare_hosts = story.site.has_bare_hosts;
+        let mut judge = Judge::default();
         if story.site.provisions {
-            world.add_certificates();
+            world.add_certificates(&story.file, &story.site);
+            judge.note_first_access(&world);
         }
         world.poison = story.site.poison;
         if story.site.is_kubernetes {
@@ -83,7 +85,7 @@ impl Life {
         }
         Self {
             world,
-            judge: Judge::default(),
+            judge,
             site: story.site.clone(),
             topology: Rc::new(load(&story.file, &story.site)),
             file: story.file.clone(),

@@ -119,7 +119,11 @@ impl Scene {
         self.strike(blow_at(Moment::Before), limit).await?;
         let answer = self.with(|state| {
             state.judge.before_effect(effect, state.shown.as_deref(), &state.world, &state.site);
+            let before = state.world.has_certificates.then(|| state.world.clone());
             let answer = work(state);
+            if let Some((plan, before)) = state.shown.as_ref().zip(before) {
+                state.judge.check_access(plan, &before, &state.world);
+            }
             state.world.settle();
             answer
         });

@@ -1,6 +1,6 @@
 //! Makes a failing story as short and plain as it can be while it fails in the same way.
 
-use crate::story::{Command, Driver, Entry, File, Flags, Line, Mishap, Story};
+use crate::story::{Command, Driver, Entry, File, Flags, Http, Line, Mishap, Story};
 
 pub fn shrink(mut story: Story, still_fails: impl Fn(&Story) -> bool) -> Story {
     while let Some(simpler) = simpler(&story).into_iter().find(&still_fails) {
@@ -33,6 +33,9 @@ fn simpler(story: &Story) -> Vec<Story> {
     (0..story.site.policies.len())
         .for_each(|place| add(&|story| _ = story.site.policies.remove(place)));
     add(&|story| files(story).for_each(|file| file.quota = Some(1)));
+    add(&|story| files(story).for_each(|file| file.tls.names = 0));
+    add(&|story| files(story).for_each(|file| file.tls.peers = None));
+    add(&|story| story.site.unlisted = <_>::default());
     add(&|story| story.site.is_kubernetes = false);
     add(&|story| story.site.stops_slowly = false);
     add(&|story| story.site.has_idle_clients = false);
@@ -56,10 +59,16 @@ fn simpler(story: &Story) -> Vec<Story> {
     all
 }
 
+/// The switch to https is made for all members, and never goes back.
 fn keeps_what_sections_need(story: &mut Story) -> bool {
-    !story.site.provisions
-        || (story.site.refreshes()
-            && files(story).flat_map(|file| &file.members).all(|entry| entry.has_tls))
+    let stage = |file: &mut File| {
+        let has_https = file.members.first()?.has_tls;
+        let is_uniform = file.members.iter().all(|entry| entry.has_tls == has_https);
+        (is_uniform && file.tls.http != if has_https { Http::Only } else { Http::Closed })
+            .then_some((has_https, file.tls.http))
+    };
+    let stages: Option<Vec<_>> = files(story).map(stage).collect();
+    !story.site.provisions || (story.site.refreshes() && stages.is_some_and(|it| it.is_sorted()))
 }
 
 fn files(story: &mut Story) -> impl Iterator<Item = &mut File> {
@@ -75,7 +84,7 @@ fn simpler_lines(line: &Line, first: &File) -> Vec<Line> {
         Line::File(file) => {
             vec![
                 Line::File(File { members: first.members.clone(), ..file.clone() }),
-                Line::File(File { tls: first.tls, ..file.clone() }),
+                Line::File(File { tls: first.tls.clone(), ..file.clone() }),
                 Line::File(File { minor: first.minor, ..file.clone() }),
             ]
         }

@@ -10,11 +10,14 @@
 //! The comment at the top of `stories.txt` lists all words.
 
 mod notation;
+mod tls;
 
 use std::collections::BTreeSet;
 
 use etcdplan::internal::Version;
 use strum::{Display, EnumIter, EnumString};
+
+pub use tls::{Authorities, Ca, CaFile, Http, TlsSection};
 
 /// The minor versions of etcd 3 that a life uses.
 pub const MINORS: std::ops::RangeInclusive<u16> = 5..=7;
@@ -50,8 +53,10 @@ pub struct Site {
     pub joins_stall: bool,
     /// Whether a host that has never had a member lacks etcd, its unit and its certificate.
     pub has_bare_hosts: bool,
-    /// Whether the file has `install` and `tls`. That needs bare hosts, `policy.refresh` and https.
+    /// Whether the file has `install` and `tls`. That needs bare hosts and `policy.refresh`.
     pub provisions: bool,
+    /// The CAs that the first hosts trust besides those of the file, for clients and for peers.
+    pub unlisted: [BTreeSet<Ca>; 2],
     pub poison: Option<Poison>,
 }
 
@@ -155,27 +160,6 @@ pub struct File {
     pub tls: TlsSection,
 }
 
-/// `ca=new trust=both names=1`: the file's `tls` section, if its life has one.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct TlsSection {
-    pub ca: Ca,
-    /// Whether `trust` has the other CA.
-    pub trusts_both: bool,
-    /// The length of `names`.
-    pub names: u8,
-}
-
-#[derive(
-    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Display, EnumString, EnumIter,
-)]
-#[strum(serialize_all = "kebab-case")]
-pub enum Ca {
-    /// Every cluster begins with this one.
-    #[default]
-    Old,
-    New,
-}
-
 /// What happens between two commands in a life with `install` and `tls`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Incident {
@@ -183,6 +167,10 @@ pub enum Incident {
     DaysPass(u16),
     /// `other-binary 2`: somebody installs another minor version on a host, and restarts nothing.
     OtherBinary(u8),
+    /// `clock 2 -180`: the clock of a host is set to be this many minutes ahead.
+    Clock(u8, i16),
+    /// `operator-clock 120`.
+    OperatorClock(i16),
     /// `without ca-key`.
     Without(Supply),
     /// `with ca-key`.
@@ -475,8 +463,13 @@ impl File {
     /// The section `members` of the topology file. `network` is the first three numbers of each address.
     pub fn members_yaml(&self, network: &str) -> String {
         let entry = |entry: &Entry| {
+            let host = if self.tls.http == Http::Closed && entry.has_tls {
+                format!(", host: {{ listenClientURLs: [\"{}\"] }}", entry.client_url(network))
+            } else {
+                String::new()
+            };
             format!(
-                "- {{ name: {}, peerURLs: [\"{}\"], clientURLs: [\"{}\"], data: {}, role: {} }}\n",
+                "- {{ name: {}, peerURLs: [\"{}\"], clientURLs: [\"{}\"], data: {}, role: {}{host} }}\n",
                 entry.name(),
                 entry.peer_url(network),
                 entry.client_url(network),
@@ -491,25 +484,6 @@ impl File {
             )
         };
         format!("members:\n{}", self.members.iter().map(entry).collect::<String>())
-    }
-}
-
-impl TlsSection {
-    pub fn trusted(self) -> BTreeSet<Ca> {
-        [self.ca].into_iter().chain(self.trusts_both.then_some(self.ca.other())).collect()
-    }
-
-    pub fn names(self) -> impl Iterator<Item = String> {
-        (1..=self.names).map(|number| format!("lb{number}.example"))
-    }
-}
-
-impl Ca {
-    pub const fn other(self) -> Self {
-        match self {
-            Self::Old => Self::New,
-            Self::New => Self::Old,
-        }
     }
 }
 

@@ -8,12 +8,14 @@
 //! empty log always crashes.
 
 pub mod api_servers;
+pub mod authorities;
 pub mod bare_hosts;
 pub mod certificates;
 pub mod client;
 pub mod driver;
 mod facts;
 pub mod poison;
+pub mod ports;
 pub mod provisions;
 mod raft;
 mod repairs;
@@ -79,8 +81,10 @@ pub struct World {
     pub poison: Option<Poison>,
     /// Whether a host that nothing has touched yet is bare.
     pub has_bare_hosts: bool,
-    /// Whether etcd needs its TLS files, which is so in the lives with `install` and `tls`.
+    /// Whether the hosts have TLS files and listeners of their own, which is so in the lives with `install` and `tls`.
     pub has_certificates: bool,
+    /// How far the operator's clock is ahead.
+    pub operator_minutes_ahead: i16,
     /// What the operator's machine lacks.
     pub missing: BTreeSet<Supply>,
     /// Whether the file has `host.dataDir`. Otherwise a probe must guess that path on a bare host.
@@ -124,6 +128,10 @@ pub struct Host {
     pub previous_binary: Option<u16>,
     /// By `Side`.
     pub tls: [TlsFiles; 2],
+    /// What etcdplan has recorded about each TLS file. The world does not read that.
+    pub tls_records: BTreeMap<String, serde_json::Value>,
+    /// How far its clock is ahead. Only certificates are judged by that clock.
+    pub minutes_ahead: i16,
     pub unconfigured: Option<Unconfigured>,
     /// Whether a `prepare` hook has replaced its CA file.
     pub has_other_ca: bool,
@@ -175,6 +183,8 @@ pub struct Settings {
     /// Without data, the member begins a cluster with this token. Otherwise it joins one.
     pub token: Option<String>,
     pub forces_new_cluster: bool,
+    /// The TLS settings and the client listeners, as the plans have approved them. Empty in a life without `tls`.
+    pub access: BTreeMap<String, String>,
 }
 
 #[derive(Clone, Debug)]
@@ -286,6 +296,7 @@ impl World {
                 initial_cluster: initial_cluster.clone(),
                 token: Some(String::new()),
                 forces_new_cluster: false,
+                access: BTreeMap::new(),
             });
             host.data = Some(Data::new(listed.id, Rc::clone(&replica)));
             host.starts_at_boot = true;
@@ -376,6 +387,7 @@ impl World {
     pub fn end_faults(&mut self) {
         (self.starts_slowly, self.poison) = (false, None);
         self.missing.clear();
+        self.correct_clocks();
         for host in self.hosts.values_mut() {
             host.poisoning = <_>::default();
             (host.only_minor, host.gives_no_hash) = (None, false);
@@ -538,10 +550,10 @@ impl Host {
         let inherited = self.inherited_quota.filter(|_| self.stored.is_none());
         let all = stored.chain(inherited.map(|quota| (QUOTA, quota)));
         let set = all.filter(|(name, value)| *value != in_effect(name, None));
-        LocalSettings::new(
-            set.map(|(name, value)| (name, value.to_string())),
-            self.originals.clone(),
-        )
+        let access = self.stored.iter().flat_map(|it| &it.access);
+        let access = access.map(|(name, value)| (name.as_str(), value.clone()));
+        let set = set.map(|(name, value)| (name, value.to_string()));
+        LocalSettings::new(set.chain(access), self.originals.clone())
     }
 
     /// Why the installed etcd would exit on this host's flags and data, if it would.

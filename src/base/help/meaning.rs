@@ -113,6 +113,10 @@ pub enum HintTask {
     KeepOldCa,
     /// Name a CA that has not expired in `tls.ca`.
     RenewCa,
+    /// Add the printed `tls.peer`.
+    SeparatePeers,
+    /// Spell out the members' http URLs.
+    KeepHttpUrls,
 
     // Work on the hosts.
     PowerOn,

@@ -51,7 +51,7 @@ pub(super) fn jump_to_https(cluster: &ClusterTls<'_>) -> Option<Finding> {
         Code::SkippedTlsStage
             .refusal("the members need their certificates before their URLs can be https")
             .detail("with `tls`, an `address` stands for https URLs")
-            .help("first apply the file with the members' http URLs in `peerURLs` and `clientURLs`, and then switch them"),
+            .help(HintTask::KeepHttpUrls.say("first apply the file with the members' http URLs in `peerURLs` and `clientURLs`, and then switch them")),
     )
 }
 

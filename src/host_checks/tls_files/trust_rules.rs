@@ -2,7 +2,7 @@
 
 use crate::access::chain::Trust;
 use crate::base::finding::{Code, Finding};
-use crate::base::help::{HintPremise, HintTask};
+use crate::base::help::{Hint, HintPremise, HintTask};
 use crate::base::text::listed;
 use crate::evidence::hosts::{Certificate, TlsWrite};
 use crate::host_checks::tls_files::ca_files::CaFile;
@@ -152,7 +152,7 @@ impl<'a> TrustRules<'a> {
     }
 
     /// Returns the hint with the `tls.peer` that leaves the peer port's CAs as they are.
-    fn keep_ports_apart(&self) -> String {
+    fn keep_ports_apart(&self) -> Hint {
         let tls = self.cluster.tls;
         let Authority { ca, ca_key, mut trust } = tls.authority(TlsSide::Peers);
         trust.retain(|path| {
@@ -167,11 +167,11 @@ impl<'a> TrustRules<'a> {
         } else {
             format!(", trust: [{}]", trust.join(", "))
         };
-        format!(
+        HintTask::SeparatePeers.say(format!(
             "to keep the ports apart, set `tls.peer`: `peer: {{ ca: {}, caKey: {}{trust} }}`",
             text(&ca),
             text(&ca_key)
-        )
+        ))
     }
 
     /// Refuses to write different CAs for the two ports into one file, because both would then trust them all.

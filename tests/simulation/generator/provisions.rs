@@ -1,12 +1,12 @@
-//! Lives whose file has `install` and `tls`. Their certificates age, and their CA is replaced.
+//! Lives whose file has `install` and `tls`. Their certificates age, their clocks differ, and their access is edited.
 //!
-//! Half of them replace the CA, and some skip a stage of that. They always have both sections, the default paths, and
-//! one CA for clients and peers. They have no move, no `prepare` or `install` hook, and no client certificates. No CA
-//! expires, and no package or second etcd owns a file.
+//! Some skip a stage of an edit. They always have the default paths. They have no move, and no `prepare` or `install`
+//! hook, and no package or second etcd owns a file.
 
 use fastrand::Rng;
 use strum::IntoEnumIterator as _;
 
+use crate::generator::access::{self, Stage};
 use crate::generator::bare_hosts::ARRIVALS;
 use crate::generator::{Errand, Operator, SMALL_QUOTAS, pick};
 use crate::story::{
@@ -17,11 +17,16 @@ use crate::story::{
 /// After these, none of a year's certificates is due, some or all are, and some or all have expired.
 const DAYS: [u16; 6] = [60, 150, 150, 244, 300, 400];
 
+/// How far a clock may be ahead. A new certificate begins an hour before its issue.
+const MINUTES: [i16; 5] = [-300, -120, -20, 120, 300];
+
 pub(super) fn life(mut rng: Rng) -> (Story, Vec<Errand>) {
-    let site = site(&mut rng);
-    let entry = |number| Entry { has_tls: true, ..Entry::new(number) };
+    let mut stages = access::stages(&mut rng).into_iter();
+    let first = stages.next().unwrap();
+    let site = Site { unlisted: access::unlisted(&mut rng, &first), ..site(&mut rng) };
+    let entry = |number| Entry { has_tls: first.has_https, ..Entry::new(number) };
     let members = (1..=pick(&mut rng, &[1, 2, 3, 3, 3, 3, 4, 5])).map(entry).collect();
-    let (minor, tls) = (rng.u16(MINORS), TlsSection::default());
+    let (minor, tls) = (rng.u16(MINORS), first.tls);
     let file = File { members, minor, quota: Some(1), heartbeat: Some(150), tls };
 
     let mut errands = vec![Errand::Again, Errand::Help, Errand::Upgrade];
@@ -44,11 +49,13 @@ pub(super) fn life(mut rng: Rng) -> (Story, Vec<Errand>) {
         rng,
     };
 
-    let rotates = operator.rng.bool();
     let mut done = Vec::new();
     for _ in 0..operator.rng.usize(1..=8) {
         let missing = operator.cause_incidents();
-        let is_edited = operator.edit_tls(rotates);
+        if operator.file.members[0].has_tls && operator.chance(6) {
+            operator.apply_mistake();
+        }
+        let is_edited = operator.edit_access(&mut stages);
         let errand = if is_edited && operator.chance(70) {
             operator.last = operator.plain_apply();
             Errand::Again
@@ -88,41 +95,40 @@ impl Operator {
         let binary = self.chance(10).then_some(Incident::OtherBinary(host));
         let missing =
             self.chance(12).then(|| pick(&mut self.rng, &[Supply::Archives, Supply::CaKey]));
-        let all = [days, binary, missing.map(Incident::Without)];
+        let (number, minutes) =
+            (pick(&mut self.rng, &self.file.members).host, pick(&mut self.rng, &MINUTES));
+        let clocks = [Incident::Clock(number, minutes), Incident::OperatorClock(minutes)];
+        let clock = self.chance(20).then(|| pick(&mut self.rng, &clocks));
+        let all = [days, binary, clock, missing.map(Incident::Without)];
         self.story.lines.extend(all.into_iter().flatten().map(Line::Incident));
         missing
     }
 
-    /// Returns whether the `tls` section has changed. The operator does not check that the last stage was applied.
-    fn edit_tls(&mut self, rotates: bool) -> bool {
-        let before = self.file.tls;
-        if self.chance(12) {
+    /// Returns whether the file has changed. The operator does not check that the last stage was applied.
+    fn edit_access(&mut self, stages: &mut impl Iterator<Item = Stage>) -> bool {
+        let before = self.file.clone();
+        if self.chance(15) {
             self.file.tls.names = self.rng.u8(..3);
         }
-        if rotates && self.chance(60) {
-            self.take_next_stage();
-            if self.chance(15) {
-                self.take_next_stage();
-            }
+        let skipped = usize::from(self.chance(15));
+        if self.chance(70)
+            && let Some(Stage { tls, has_https }) = stages.take(1 + skipped).last()
+        {
+            self.file.tls = TlsSection { names: self.file.tls.names, ..tls };
+            self.file.members.iter_mut().for_each(|entry| entry.has_tls = has_https);
         }
-        let is_edited = self.file.tls != before;
+        let is_edited = self.file != before;
         self.story.lines.extend(is_edited.then(|| Line::File(self.file.clone())));
         is_edited
     }
 
-    /// Trusts the other CA, issues from it, or drops the one that no longer issues.
-    fn take_next_stage(&mut self) {
-        let files = self.story.lines.iter().filter_map(|line| match line {
-            Line::File(file) => Some(file.tls),
-            _ => None,
-        });
-        let alone = files.rev().find(|tls| !tls.trusts_both).unwrap_or_default().ca;
-        let tls = &mut self.file.tls;
-        if tls.trusts_both && tls.ca == alone {
-            tls.ca = alone.other();
-        } else {
-            tls.trusts_both = !tls.trusts_both;
-        }
+    fn apply_mistake(&mut self) {
+        let tls = access::mistake(&mut self.rng, self.file.tls.clone());
+        self.story.lines.extend([
+            Line::File(File { tls, ..self.file.clone() }),
+            Line::Run(self.plain_apply(), None),
+            Line::File(self.file.clone()),
+        ]);
     }
 
     fn plain_apply(&self) -> Command {

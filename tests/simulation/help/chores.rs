@@ -40,6 +40,7 @@ pub(super) enum Chore {
     NameDataDir,
     AddPutAside,
     WaiveBackup,
+    CorrectClocks,
 }
 
 impl Reader<'_> {
@@ -170,6 +171,7 @@ impl Life {
                 host.defects.remove(&defect);
                 host.has_larger_disk |= defect == FaultKind::FullDisk;
             }
+            Chore::CorrectClocks => self.world.correct_clocks(),
             Chore::WaiveBackup => self.waive_backup(),
             Chore::AddPutAside => self.add_put_aside(),
             Chore::DeleteForce(host) => {

@@ -3,7 +3,10 @@
 use etcdplan::internal::{ListedMember, Role, Urls};
 
 use crate::help::reading::Reader;
-use crate::story::{Entry, File};
+use crate::laws::members;
+use crate::story::{Ca, Entry, File};
+use crate::world::authorities::LONG_AGO;
+use crate::world::certificates::Side;
 use crate::world::host_number;
 
 /// Each edit returns `None` if the operator cannot make it.
@@ -64,6 +67,55 @@ impl Reader<'_> {
         members.extend(voters(&self.goal.members).filter(is_new).copied().collect::<Vec<_>>());
         let is_wanted = voters(&self.goal.members).count().min(voters(&members).count()) >= 3;
         is_wanted.then_some(File { members, minor: self.world().newest()?.version, ..file.clone() })
+    }
+
+    /// Goes on issuing from the CA of the members' certificates, and only trusts the file's.
+    pub(super) fn with_present_issuer(self, mut file: File) -> File {
+        for side in Side::BOTH {
+            let mut present =
+                members(self.world()).filter_map(|it| it.1.tls_files(side).certificate.as_ref());
+            let own = file.tls.of_mut(side);
+            let Some(other) = present.find(|it| it.issuer.original() != own.issuer().original())
+            else {
+                continue;
+            };
+            let new = std::mem::replace(&mut own.ca, other.issuer.renewed().into());
+            own.trust.retain(|it| it.0[0].original() != other.issuer.original());
+            own.trust.push(new);
+            if file.tls.peers.is_none() {
+                break;
+            }
+        }
+        file
+    }
+
+    /// Lists each CA that the finding names, for the ports that accept it.
+    pub(super) fn with_named_cas(self, mut file: File) -> File {
+        let is_named = |ca: &Ca| self.finding.message.as_str().contains(&format!("`CN={ca}`"));
+        for ca in Ca::originals().filter(is_named) {
+            for side in Side::BOTH.into_iter().filter(|side| self.is_accepted(ca, *side)) {
+                let own = file.tls.of_mut(side);
+                if own.trusted().iter().all(|listed| listed.original() != ca) {
+                    own.trust.push(ca.renewed().into());
+                }
+            }
+        }
+        file
+    }
+
+    /// Adds `tls.peer`, without the CAs that only the client port accepts.
+    pub(super) fn with_peer_section(self, mut file: File) -> File {
+        let is_only_for_clients =
+            |ca: &Ca| self.is_accepted(*ca, Side::Clients) && !self.is_accepted(*ca, Side::Peers);
+        let mut peers = file.tls.of(Side::Peers).clone();
+        peers.trust.retain(|it| !it.0.iter().any(is_only_for_clients));
+        file.tls.peers = Some(peers);
+        file
+    }
+
+    fn is_accepted(self, ca: Ca, side: Side) -> bool {
+        members(self.world())
+            .any(|(_, host)| ca.is_admitted_by(&host.tls_files(side).trusted, LONG_AGO))
     }
 
     /// The older version, if a downgrade is enabled.

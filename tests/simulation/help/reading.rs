@@ -49,6 +49,11 @@ impl<'a> Reader<'a> {
         }
         for task in &tasks {
             advice.sets_quota |= matches!(task, HintTask::SetQuota(_));
+            if matches!(task, HintTask::RenewCa | HintTask::SeparatePeers)
+                && let Work::Edit(goal) = self.work(task, self.goal.clone())
+            {
+                advice.lasting_tls = Some(goal.tls);
+            }
             match self.work(task, advice.file.clone()) {
                 Work::Impossible => return Ok(None),
                 Work::Chores(chores) => advice.chores.extend(chores),

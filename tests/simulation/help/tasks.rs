@@ -6,7 +6,7 @@ use crate::help::chores::Chore;
 use crate::help::commands::{map_flags, members_in};
 use crate::help::edits::{self, voters};
 use crate::help::reading::Reader;
-use crate::story::{Command, FaultKind, File, Flags, MINORS, Switch, TlsSection};
+use crate::story::{Command, FaultKind, File, Flags, MINORS, Switch};
 use crate::world::{HEARTBEAT, QUOTA, in_effect};
 
 /// The effect of one task.
@@ -23,7 +23,7 @@ pub(super) enum Work {
 impl Reader<'_> {
     /// The `file` has the edits of the hint's earlier tasks.
     #[expect(clippy::too_many_lines, reason = "one arm for each task")]
-    pub(super) fn work(self, task: &HintTask, file: File) -> Work {
+    pub(super) fn work(self, task: &HintTask, mut file: File) -> Work {
         let mend = |defect| chores(self.each_host().map(|host| Chore::Mend(host, defect)));
         let on_each_host = |chore: fn(u8) -> Chore| chores(self.each_host().map(chore));
         let run = |command: Option<Command>| command.map_or(Work::Impossible, Work::Command);
@@ -101,12 +101,16 @@ impl Reader<'_> {
             HintTask::StayInPlace => edit(Some(self.with_data_in_place(file))),
             HintTask::AddVoter => edit(self.with_another_voter(&file)),
             HintTask::GrowToThree => edit(self.with_three_voters(&file)),
-            HintTask::TrustNewCa => {
-                let tls = TlsSection { ca: file.tls.ca.other(), trusts_both: true, ..file.tls };
-                edit(Some(File { tls, ..file }))
+            HintTask::TrustNewCa => edit(Some(self.with_present_issuer(file))),
+            HintTask::KeepOldCa => edit(Some(self.with_named_cas(file))),
+            HintTask::SeparatePeers => edit(Some(self.with_peer_section(file))),
+            HintTask::RenewCa => {
+                file.tls.renew();
+                edit(Some(file))
             }
-            HintTask::KeepOldCa => {
-                edit(Some(File { tls: TlsSection { trusts_both: true, ..file.tls }, ..file }))
+            HintTask::KeepHttpUrls => {
+                file.members.iter_mut().for_each(|entry| entry.has_tls = false);
+                edit(Some(file))
             }
             HintTask::RecordName => chores([Chore::RecordName]),
 
@@ -122,11 +126,9 @@ impl Reader<'_> {
             HintTask::FixCause => Work::Chores(self.fix_causes()),
             // The world has no firewalls, no wrong addresses and no unknown faults. `next_advice` asks `status --hosts` for
             // the command that continues a restore.
-            HintTask::CorrectSetup
-            | HintTask::ContinueRestore
-            | HintTask::CorrectClocks
-            | HintTask::RenewCa => Work::Impossible,
+            HintTask::CorrectSetup | HintTask::ContinueRestore => Work::Impossible,
             HintTask::CorrectSetting => mend(FaultKind::BadSetting),
+            HintTask::CorrectClocks => chores([Chore::CorrectClocks]),
             HintTask::WriteOwnAddress => on_each_host(Chore::WriteOwnAddress),
             HintTask::DeleteForceNewCluster => on_each_host(Chore::DeleteForce),
             HintTask::PutCaBack => on_each_host(Chore::PutCaBack),

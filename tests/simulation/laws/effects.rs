@@ -29,6 +29,7 @@ impl Judge {
                 "something is changed before a plan is shown",
             );
         };
+        self.note_named_callers(plan);
         if let Effect::Job(job) = effect {
             self.note_start(job, world);
         } else if let Effect::Reboot(job) = effect {
@@ -42,6 +43,9 @@ impl Judge {
         self.require(!is_late, Law::CurrentPlan, "a run goes on after another has overtaken it");
         match effect {
             Effect::Call(action) => self.before_action(action, plan, world, site),
+            Effect::Job(job) if plan.joint_restarts().contains(&job.member) => {
+                self.before_joint_restart(job, plan, world);
+            }
             Effect::Job(job) => {
                 let action = job.op.clone().on(&job.member);
                 self.before_action(&action, plan, world, site);

@@ -3,20 +3,22 @@
 //! - A file is written only on a host for which the plan showed that. A missing archive or key is noticed before
 //!   anything is written.
 //! - Running members always trust each other's CA.
-//! - A renewal keeps the key and the names.
+//! - A renewal keeps the key.
 //! - After a successful `apply -f`, each running member has the file's binary, issuer and names, and has loaded the
 //!   file's CAs. The output names any certificate that is still due.
 
+use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 
-use etcdplan::internal::{HostSection, Plan, PlanPurpose, Provision, Report, printed_report};
-use strum::{EnumIter, IntoEnumIterator as _};
+use etcdplan::internal::{HostSection, Job, Plan, PlanPurpose, Provision, Report, printed_report};
+use strum::EnumIter;
 
 use crate::laws::{Exemption, Judge, Law, members};
 use crate::operator::Output;
-use crate::story::Ca;
-use crate::world::certificates::{DAY, Side};
-use crate::world::provisions::{HostFile, issuer_in};
+use crate::story::{Authorities, Ca};
+use crate::world::authorities::LONG_AGO;
+use crate::world::certificates::{Certificate, DAY, Side};
+use crate::world::provisions::HostFile;
 use crate::world::{Host, World, host_number};
 
 /// What a file is written for, by the state of its host.
@@ -29,10 +31,10 @@ pub enum ProvisionKind {
     FirstCertificate,
     ExpiredCertificate,
     OtherIssuer,
-    MoreNames,
+    OtherNames,
     OldCertificate,
-    TrustedCa,
-    DroppedCa,
+    OtherCas,
+    ExpiredCa,
 }
 
 /// The plan that an `apply` has printed. Its desk must be `Send`, so it cannot reach the judge.
@@ -42,7 +44,7 @@ pub struct PrintedPlan(Arc<OnceLock<Report>>);
 impl PrintedPlan {
     /// A saved recovery is not tied to the state of its hosts, so `apply` adds what it has found on them.
     pub fn note(&self, plan: &Plan, hosts: Option<HostSection>) {
-        if plan.topology.tls.is_some() {
+        if plan.topology.install.is_some() {
             let is_recovery =
                 matches!(plan.purpose(), PlanPurpose::Recovery | PlanPurpose::RollBack);
             let shown = plan.as_checked(Vec::new(), hosts.filter(|_| is_recovery));
@@ -92,20 +94,16 @@ impl Judge {
         if !is_member || host.process.is_none() {
             return;
         }
-        // Only a certificate from one of the file's CAs vouches for its key and its names.
+        // Only a certificate from one of the file's CAs vouches for its key.
         match file {
             HostFile::Key(place) => {
-                let files = host.tls_files(Side::of_path(&provision.tls[place].path));
-                let holds = files.pair().is_none_or(|own| !trusted_in(plan).contains(&own.issuer));
+                let side = Side::of_path(&provision.tls[place].path);
+                let trusted = Authorities::of(&plan.topology, side).unwrap().trusted();
+                let is_vouched_for = |own: &Certificate| {
+                    trusted.iter().any(|ca| ca.original() == own.issuer.original())
+                };
+                let holds = !host.tls_files(side).pair().is_some_and(is_vouched_for);
                 self.require(holds, Law::RightTarget, "a renewal replaces a key");
-            }
-            HostFile::Certificate(place) => {
-                let write = &provision.tls[place];
-                let old = host.tls_files(Side::of_path(&write.path)).certificate.as_ref();
-                let old = old.filter(|it| trusted_in(plan).contains(&it.issuer));
-                let holds =
-                    old.is_none_or(|it| it.names.is_subset(&write.certificate().unwrap().names));
-                self.require(holds, Law::RightTarget, "a renewal drops a name");
             }
             // A member that is replaced on its own host is not restarted.
             HostFile::Binary if !plan.prepares(&provision.member) => {
@@ -119,8 +117,21 @@ impl Judge {
                     world,
                 );
             }
-            HostFile::Binary | HostFile::Authorities(_) | HostFile::Unit => {}
+            _ => {}
         }
+    }
+
+    /// Members restart all at once only for a CA that has expired, and only with `--allow-outage`.
+    pub(super) fn before_joint_restart(&mut self, job: &Job, plan: &Plan, world: &World) {
+        self.coverage.count_provision(ProvisionKind::ExpiredCa, plan.purpose());
+        let host = &world.hosts[&host_number(&job.place().host)];
+        let has_expired = |ca: &Ca| ca.expires() < host.clock(world.now);
+        let is_needed = host.process.iter().all(|it| it.trusted.iter().flatten().any(has_expired));
+        self.require(
+            is_needed && plan.limits.allow_outage,
+            Law::NoDisaster,
+            "all members restart at once",
+        );
     }
 
     /// Judges the host of a running member after a successful `apply -f`. Only a refresh mends what time and people did.
@@ -140,22 +151,39 @@ impl Judge {
         self.matches(has_binary || !refreshes, "a host has another binary");
 
         for side in Side::BOTH {
-            let (files, trusted) = (host.tls_files(side), trusted_in(plan));
-            let loaded = &process.trusted[side as usize];
-            let has_cas = files.trusted.iter().eq(&trusted) && loaded.iter().eq(&trusted);
-            self.matches(has_cas, "a member trusts other CAs");
+            let (files, wanted) =
+                (host.tls_files(side), Authorities::of(&plan.topology, side).unwrap());
+            let has_cas = |trusted| admitted_by(trusted) == admitted_by(&wanted.trusted());
+            self.matches(
+                has_cas(&files.trusted) && has_cas(&process.trusted[side as usize]),
+                "a member trusts other CAs",
+            );
 
             let Some(own) = files.pair() else {
                 return self.matches(false, "a member has no certificate for its key");
             };
             self.matches(
-                own.issuer == issuer_in(&plan.topology),
+                own.issuer.original() == wanted.issuer().original(),
                 "a certificate is from another CA",
             );
-            self.matches(world.now <= own.expires_at + DAY, "a certificate has expired");
-            let has_names =
-                side == Side::Peers || tls.names.iter().all(|it| own.names.contains(it));
-            self.matches(has_names, "a certificate lacks a name");
+            self.matches(own.chain == wanted.ca.intermediates(), "a certificate has another chain");
+            self.matches(
+                host.clock(world.now) <= own.expires + DAY.as_secs(),
+                "a certificate has expired",
+            );
+            self.matches(own.begins <= host.clock(world.now), "a certificate is not valid yet");
+            if side == Side::Clients {
+                self.matches(
+                    tls.names.iter().all(|it| own.names.contains(it)),
+                    "a certificate lacks a name",
+                );
+                let is_deleted = |name: &String| {
+                    name.starts_with("lb")
+                        && !tls.names.contains(name)
+                        && !self.access.first_names.contains(name)
+                };
+                self.matches(!own.names.iter().any(is_deleted), "a certificate has a deleted name");
+            }
         }
 
         // A certificate may become due during the run.
@@ -175,6 +203,9 @@ fn kind(
     world: &World,
 ) -> Option<ProvisionKind> {
     let files = |place: usize| host.tls_files(Side::of_path(&provision.tls[place].path));
+    let issuer = |place: usize| {
+        Some(Authorities::of(&plan.topology, Side::of_path(&provision.tls[place].path))?.issuer())
+    };
     Some(match file {
         HostFile::Binary => match (&host.process, provision.binaries.as_ref()?.version.minor) {
             (None, _) => ProvisionKind::FirstBinary,
@@ -184,19 +215,17 @@ fn kind(
         },
         HostFile::Certificate(place) => match &files(place).certificate {
             None => ProvisionKind::FirstCertificate,
-            Some(old) if old.expires_at < world.now => ProvisionKind::ExpiredCertificate,
-            Some(old) if old.issuer != issuer_in(&plan.topology) => ProvisionKind::OtherIssuer,
+            Some(old) if old.expires < host.clock(world.now) => ProvisionKind::ExpiredCertificate,
+            Some(old) if old.issuer.original() != issuer(place)?.original() => {
+                ProvisionKind::OtherIssuer
+            }
             Some(old) if old.names != provision.tls[place].certificate()?.names => {
-                ProvisionKind::MoreNames
+                ProvisionKind::OtherNames
             }
             Some(_) => ProvisionKind::OldCertificate,
         },
-        HostFile::Authorities(place) => match files(place).trusted.len() {
-            0 => return None,
-            1 => ProvisionKind::TrustedCa,
-            _ => ProvisionKind::DroppedCa,
-        },
-        HostFile::Key(_) | HostFile::Unit => return None,
+        HostFile::Authorities(place) if !files(place).trusted.is_empty() => ProvisionKind::OtherCas,
+        _ => return None,
     })
 }
 
@@ -209,8 +238,8 @@ fn is_shown(provision: &Provision, file: HostFile, report: &Report) -> bool {
     rows.flat_map(|row| &row.cells).any(|cell| cell.text.as_str().contains(&host))
 }
 
-/// The CAs in `tls.ca` and `tls.trust`.
-fn trusted_in(plan: &Plan) -> Vec<Ca> {
-    let named = || plan.topology.tls.iter().flat_map(|tls| tls.trust.iter().chain([&tls.ca]));
-    Ca::iter().filter(|ca| named().any(|path| *path == ca.path())).collect()
+/// The CAs whose applications get in, each with whether they still do once the short-lived CAs have expired.
+fn admitted_by(trusted: &BTreeSet<Ca>) -> Vec<(Ca, bool)> {
+    let all = Ca::originals().filter(|ca| ca.is_admitted_by(trusted, LONG_AGO));
+    all.map(|ca| (ca, ca.is_admitted_by(trusted, Ca::Old.expires()))).collect()
 }

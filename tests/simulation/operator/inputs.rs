@@ -1,6 +1,9 @@
 //! What a story's file and flags mean to the engine.
 
-use crate::story::{Ca, Driver, File, Flags, Policy, Site, Switch, TlsSection, release};
+use crate::story::{
+    Authorities, CaFile, Driver, File, Flags, Http, Policy, Site, Switch, TlsSection, release,
+};
+use crate::world::certificates::Side;
 use crate::world::{HEARTBEAT, NETWORK, Power, QUOTA, World};
 use etcdplan::internal::{
     Backup, BackupFacts, ChangeRequest, Finding, Name, PlanTask, RecoveryEvidence, Requests, Size,
@@ -113,24 +116,30 @@ fn load_with(file: &File, site: &Site, driver: &str) -> Topology {
         env.collect::<Vec<_>>().join(", "),
         site.policies.contains(&Policy::WipeRemoved),
         file.members_yaml(NETWORK),
-        if site.provisions { sections(file.tls) } else { String::new() },
+        if site.provisions { sections(&file.tls) } else { String::new() },
     );
     let mut topology = etcdplan::internal::load("life.yaml", text.as_bytes())
         .unwrap_or_else(|why| panic!("{text}\n{why:?}"))
         .topology;
     // `load` reads no other file.
     if let Some(tls) = &mut topology.tls {
-        let read = |ca: Ca| (ca.path(), ca.certificate().pem());
-        tls.certificates = file.tls.trusted().into_iter().map(read).collect();
+        let files = Side::BOTH.into_iter().flat_map(|side| file.tls.of(side).files());
+        tls.certificates = files.map(|it| (it.path(), it.to_pem())).collect();
     }
     topology
 }
 
-fn sections(tls: TlsSection) -> String {
-    let trust = Vec::from_iter(tls.trusts_both.then(|| tls.ca.other().path()));
+fn sections(tls: &TlsSection) -> String {
+    let install = "install: { from: releases }\n";
+    if tls.http == Http::Only {
+        return install.to_owned();
+    }
+
+    let fields = |own: &Authorities| {
+        let trust: Vec<_> = own.trust.iter().map(CaFile::path).collect();
+        format!("ca: {}, caKey: {}.key, trust: {trust:?}", own.ca.path(), own.issuer().original())
+    };
+    let peer = tls.peers.as_ref().map_or_default(|own| format!(", peer: {{ {} }}", fields(own)));
     let names: Vec<_> = tls.names().collect();
-    format!(
-        "install: {{ from: releases }}\ntls: {{ ca: {}, caKey: ca.key, trust: {trust:?}, names: {names:?} }}\n",
-        tls.ca.path()
-    )
+    format!("{install}tls: {{ {}, names: {names:?}{peer} }}\n", fields(&tls.clients))
 }

@@ -1,11 +1,13 @@
 //! A renewal restarts nobody, and one that only time has made due is no part of a merge.
 
+use std::time::Duration;
+
 use etcdplan::internal::Plan;
 
 use crate::laws::{Law, members};
 use crate::operator::Life;
 use crate::story::{Flags, Switch};
-use crate::world::certificates::DAY;
+use crate::world::certificates::{DAY, Side, date};
 
 impl Life {
     /// Judges the plans of the day before the first certificate expires. Today's plan is `without_steps`.
@@ -14,9 +16,19 @@ impl Life {
             return;
         }
         let files = members(&self.world).flat_map(|(_, host)| &host.tls);
-        let first = files.filter_map(|it| Some(it.certificate.as_ref()?.expires_at)).min();
+        let Some(first) = files.filter_map(|it| Some(it.certificate.as_ref()?.expires)).min()
+        else {
+            return;
+        };
+        // No certificate helps once its CA has expired.
+        if Side::BOTH
+            .into_iter()
+            .any(|side| self.file.tls.of(side).issuer().expires() < first + DAY.as_secs())
+        {
+            return;
+        }
         let mut later = self.clone();
-        later.world.now = later.world.now.max(first.unwrap_or_default().saturating_sub(DAY));
+        later.world.now += Duration::from_secs(first.saturating_sub(date(self.world.now + DAY)));
 
         let renews = |plan: Plan| plan.applyable && plan.needs_run() && plan.steps.is_empty();
         self.judge.require(

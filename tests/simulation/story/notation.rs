@@ -1,18 +1,22 @@
 //! Writes a story as text, and reads it back.
 
 use crate::story::{
-    Blow, Ca, Command, Entry, Fault, File, Flags, Incident, Line, Mishap, Poison, Repair, Site,
-    Story, TlsSection,
+    Blow, Command, Entry, Fault, File, Flags, Incident, Line, Mishap, Poison, Repair, Site, Story,
+    TlsSection,
 };
 use std::fmt::{self, Display};
 use std::str::FromStr;
 
-fn joined(words: &[impl Display], between: &str) -> String {
+pub(super) fn joined(words: &[impl Display], between: &str) -> String {
     words.iter().map(ToString::to_string).collect::<Vec<_>>().join(between)
 }
 
-fn parsed<T: FromStr>(word: &str) -> Result<T, String> {
+pub(super) fn parsed<T: FromStr>(word: &str) -> Result<T, String> {
     word.parse().map_err(|_| format!("cannot read `{word}`"))
+}
+
+pub(super) fn parsed_list<T: FromStr, All: FromIterator<T>>(list: &str) -> Result<All, String> {
+    list.split(',').map(parsed).collect()
 }
 
 impl Display for Story {
@@ -31,6 +35,11 @@ impl Display for Story {
             f.write_str(" hosts=provided")?;
         } else if self.site.has_bare_hosts {
             f.write_str(" hosts=bare")?;
+        }
+        for (key, cas) in ["unlisted", "peer-unlisted"].into_iter().zip(&self.site.unlisted) {
+            if !cas.is_empty() {
+                write!(f, " {key}={}", joined(&Vec::from_iter(cas), ","))?;
+            }
         }
         if self.site.is_kubernetes {
             f.write_str(" clients=kubernetes")?;
@@ -61,12 +70,10 @@ impl FromStr for Story {
         for word in first.ok_or("a story begins with `cluster`")?.split(' ') {
             match word.split_once('=') {
                 Some(("driver", driver)) => site.driver = parsed(driver)?,
-                Some(("hooks", list)) => {
-                    site.hooks = list.split(',').map(parsed).collect::<Result<_, _>>()?;
-                }
-                Some(("policy", list)) => {
-                    site.policies = list.split(',').map(parsed).collect::<Result<_, _>>()?;
-                }
+                Some(("hooks", list)) => site.hooks = parsed_list(list)?,
+                Some(("policy", list)) => site.policies = parsed_list(list)?,
+                Some(("unlisted", list)) => site.unlisted[0] = parsed_list(list)?,
+                Some(("peer-unlisted", list)) => site.unlisted[1] = parsed_list(list)?,
                 Some(("poison", poison)) => site.poison = Some(poison.parse()?),
                 Some(("hosts", "bare")) => site.has_bare_hosts = true,
                 Some(("hosts", "provided")) => {
@@ -100,16 +107,7 @@ impl Display for File {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} version=3.{}", joined(&self.members, " "), self.minor)?;
         self.heartbeat.iter().try_for_each(|heartbeat| write!(f, " heartbeat={heartbeat}"))?;
-        let TlsSection { ca, trusts_both, names } = self.tls;
-        if ca != Ca::Old {
-            write!(f, " ca={ca}")?;
-        }
-        if trusts_both {
-            f.write_str(" trust=both")?;
-        }
-        if names > 0 {
-            write!(f, " names={names}")?;
-        }
+        self.tls.fmt(f)?;
         match self.quota {
             Some(1) => Ok(()),
             Some(units) => write!(f, " quota={units}"),
@@ -135,12 +133,10 @@ impl FromStr for File {
                     file.minor = parsed(version.trim_start_matches("3."))?;
                 }
                 Some(("heartbeat", heartbeat)) => file.heartbeat = Some(parsed(heartbeat)?),
-                Some(("ca", ca)) => file.tls.ca = parsed(ca)?,
-                Some(("trust", "both")) => file.tls.trusts_both = true,
-                Some(("names", names)) => file.tls.names = parsed(names)?,
                 Some(("quota", "none")) => file.quota = None,
                 Some(("quota", quota)) => file.quota = Some(parsed(quota)?),
-                _ => file.members.push(word.parse()?),
+                Some((key, value)) => file.tls.set(key, value)?,
+                None => file.members.push(word.parse()?),
             }
         }
         Ok(file)
@@ -349,6 +345,8 @@ impl Display for Incident {
         match self {
             Self::DaysPass(days) => write!(f, "days {days}"),
             Self::OtherBinary(host) => write!(f, "other-binary {host}"),
+            Self::Clock(host, minutes) => write!(f, "clock {host} {minutes}"),
+            Self::OperatorClock(minutes) => write!(f, "operator-clock {minutes}"),
             Self::Without(supply) => write!(f, "without {supply}"),
             Self::With(supply) => write!(f, "with {supply}"),
         }
@@ -362,6 +360,11 @@ impl FromStr for Incident {
         match text.split_once(' ') {
             Some(("days", days)) => parsed(days).map(Self::DaysPass),
             Some(("other-binary", host)) => parsed(host).map(Self::OtherBinary),
+            Some(("clock", rest)) => {
+                let (host, minutes) = rest.split_once(' ').unwrap_or((rest, ""));
+                Ok(Self::Clock(parsed(host)?, parsed(minutes)?))
+            }
+            Some(("operator-clock", minutes)) => parsed(minutes).map(Self::OperatorClock),
             Some(("without", supply)) => parsed(supply).map(Self::Without),
             Some(("with", supply)) => parsed(supply).map(Self::With),
             _ => Err(format!("cannot read `{text}`")),

@@ -1,16 +1,14 @@
-//! The members' TLS files, and which handshakes succeed with them.
-//!
-//! etcd reads its certificate at each handshake, and its CAs only at its start. Here no connection outlasts the
-//! certificates that it was made with.
+//! The members' TLS files, and the clocks that judge them. Dates are in seconds since 1970.
 
 use std::collections::BTreeSet;
-use std::sync::LazyLock;
 use std::time::Duration;
 
 use etcdplan::internal::Url;
-use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, KeyPair};
 
-use crate::story::Ca;
+use crate::story::{Ca, CaFile, File, Site};
+use crate::world::authorities::{LONG_AGO, Usage};
+use crate::world::client::EPOCH;
+use crate::world::ports::LISTEN_CLIENT_URLS;
 use crate::world::{Host, NETWORK, World};
 
 pub const DAY: Duration = Duration::from_hours(24);
@@ -18,36 +16,47 @@ pub const DAY: Duration = Duration::from_hours(24);
 /// The default of `tls.lifetime`.
 pub const LIFETIME: Duration = DAY.saturating_mul(365);
 
-/// An Ed25519 key in PKCS#8, up to its 32 secret bytes.
-const KEY_HEADER: &[u8] = b"\x30\x2e\x02\x01\x00\x30\x05\x06\x03\x2b\x65\x70\x04\x22\x04\x20";
+/// A name in the first members' certificates that no file lists.
+const LEGACY_NAME: &str = "legacy.example";
 
 /// Whom a member talks to.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Side {
     Clients,
     Peers,
 }
 
 /// The files of one side of a member.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TlsFiles {
     pub certificate: Option<Certificate>,
     pub key: Option<Key>,
     /// Empty if there is no CA file.
     pub trusted: BTreeSet<Ca>,
     pub trusted_since: Duration,
+    /// What the CA file had before that. The driver keeps a copy.
+    pub trusted_before: BTreeSet<Ca>,
 }
 
 /// A key is known by the time at which it was made.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Key(pub Duration);
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Certificate {
     pub issuer: Ca,
+    /// The intermediates that follow it in its file.
+    pub chain: Vec<Ca>,
     pub key: Key,
     pub names: BTreeSet<String>,
-    pub expires_at: Duration,
+    pub usages: Vec<Usage>,
+    pub begins: u64,
+    pub expires: u64,
+}
+
+/// The true date, this long after a life has begun.
+pub fn date(time: Duration) -> u64 {
+    (EPOCH + time).as_secs()
 }
 
 impl Side {
@@ -68,32 +77,37 @@ impl Side {
     pub fn of_path(path: &str) -> Self {
         Self::BOTH.into_iter().find(|side| side.paths().contains(&path)).expect(path)
     }
-}
 
-impl Ca {
-    pub fn path(self) -> String {
-        format!("{self}.crt")
+    /// The name of a setting of this side, such as `ETCD_PEER_CERT_FILE` for `CERT_FILE`.
+    pub fn variable(self, ending: &str) -> String {
+        format!("{}_{ending}", if self == Self::Peers { "ETCD_PEER" } else { "ETCD" })
     }
 
-    /// The engine parses the file's CAs, so they are real. Their keys are fixed, so that plans keep their ids.
-    pub fn certificate(self) -> &'static rcgen::Certificate {
-        static BOTH: LazyLock<[rcgen::Certificate; 2]> = LazyLock::new(|| {
-            [Ca::Old, Ca::New].map(|ca| {
-                let key = KeyPair::try_from([KEY_HEADER, &[ca as u8; 32]].concat()).unwrap();
-                let mut fields = CertificateParams::default();
-                fields.distinguished_name.push(DnType::CommonName, ca.to_string());
-                fields.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-                fields.self_signed(&key).unwrap()
-            })
-        });
-        &BOTH[self as usize]
+    /// The settings with which the first members use their files.
+    fn settings(self) -> impl Iterator<Item = (String, String)> {
+        let endings = ["CERT_FILE", "KEY_FILE", "TRUSTED_CA_FILE", "CLIENT_CERT_AUTH"];
+        let values = self.paths().into_iter().chain(["true"]).map(str::to_owned);
+        endings.map(|ending| self.variable(ending)).into_iter().zip(values)
     }
 }
 
 impl Certificate {
+    /// A certificate that the first CA in this file has signed long ago, for both usages.
+    pub fn new(ca: &CaFile, key: Key, names: BTreeSet<String>, expires: u64) -> Self {
+        let (issuer, chain, usages) =
+            (ca.0[0], ca.intermediates(), vec![Usage::Server, Usage::Client]);
+        Self { issuer, chain, key, names, usages, begins: LONG_AGO, expires }
+    }
+
     /// Stands for the encoding, which the engine only compares.
     pub fn fingerprint(&self) -> String {
-        format!("{} until {:?}", self.issuer, self.expires_at)
+        format!("{} from {} until {} for {:?}", self.issuer, self.begins, self.expires, self.names)
+    }
+
+    pub fn is_accepted_by(&self, trusted: &BTreeSet<Ca>, usage: Usage, now: u64) -> bool {
+        (self.begins..=self.expires).contains(&now)
+            && self.usages.contains(&usage)
+            && self.issuer.leads_to(trusted, &self.chain, usage, now)
     }
 }
 
@@ -105,51 +119,44 @@ impl TlsFiles {
 }
 
 impl World {
-    /// Gives the first members their files. Their certificates expire a month apart.
-    pub fn add_certificates(&mut self) {
+    /// The date that the operator's clock shows.
+    pub(super) fn operator_clock(&self) -> u64 {
+        date(self.now).saturating_add_signed(60 * i64::from(self.operator_minutes_ahead))
+    }
+
+    pub fn correct_clocks(&mut self) {
+        self.operator_minutes_ahead = 0;
+        self.hosts.values_mut().for_each(|host| host.minutes_ahead = 0);
+    }
+
+    /// Gives the first members their files, if they have https URLs. Their certificates expire a month apart.
+    pub fn add_certificates(&mut self, file: &File, site: &Site) {
         self.has_certificates = true;
-        for (number, host) in &mut self.hosts {
-            let (issuer, key) = (Ca::Old, Key(Duration::ZERO));
-            let names = [format!("{NETWORK}.{number}")].into();
-            let expires_at = LIFETIME.saturating_sub(30 * DAY * u32::from(number - 1));
-            let files = TlsFiles {
-                certificate: Some(Certificate { issuer, key, names, expires_at }),
-                key: Some(key),
-                trusted: [issuer].into(),
-                trusted_since: Duration::ZERO,
-            };
-            host.tls = [files.clone(), files];
-            host.process.iter_mut().for_each(|it| it.trusted = [[issuer].into(), [issuer].into()]);
-        }
-    }
+        for entry in &file.members {
+            let host = self.host(entry.host);
+            let stored = host.stored.as_mut().unwrap();
+            stored.access.insert(LISTEN_CLIENT_URLS.to_owned(), stored.client_urls.to_string());
 
-    /// Notes which members no client accepts. Only etcdplan writes CAs and certificates, so members that run must never
-    /// distrust each other.
-    pub(super) fn try_handshakes(&mut self) {
-        if !self.has_certificates {
-            return;
-        }
-        let now = self.now;
-        for host in self.hosts.values_mut() {
-            let is_valid = host.valid_certificate(Side::Clients, now).is_some();
-            host.process.iter_mut().for_each(|process| process.rejects_clients = !is_valid);
-        }
+            for side in Side::BOTH.into_iter().filter(|_| entry.has_tls) {
+                let (authorities, key) = (file.tls.of(side), Key(Duration::ZERO));
+                let mut names = BTreeSet::from([format!("{NETWORK}.{}", entry.host)]);
+                if side == Side::Clients {
+                    names.extend(file.tls.names().chain([LEGACY_NAME.to_owned()]));
+                }
+                let expires = date(LIFETIME.saturating_sub(30 * DAY * u32::from(entry.host - 1)));
+                host.tls[side as usize] = TlsFiles {
+                    certificate: Some(Certificate::new(&authorities.ca, key, names, expires)),
+                    key: Some(key),
+                    trusted: &authorities.trusted() | &site.unlisted[side as usize],
+                    ..TlsFiles::default()
+                };
+                stored.access.extend(side.settings());
+            }
 
-        let running: Vec<_> =
-            crate::laws::members(self).map(|it| it.1).filter(|it| it.process.is_some()).collect();
-        let is_split = running.iter().any(|own| running.iter().any(|other| !own.trusts(other)));
-        if is_split && self.disasters.is_empty() {
-            self.disasters.push("a member does not trust the CA of a peer".to_owned());
+            let process = host.process.as_mut().unwrap();
+            process.settings = stored.clone();
+            process.trusted = host.tls.each_ref().map(|files| files.trusted.clone());
         }
-    }
-
-    /// Whether the members on two hosts accept each other as peers.
-    pub(super) fn can_shake_hands(&self, one: u8, other: u8) -> bool {
-        let accepts = |own: u8, other: u8| {
-            let (own, other) = (&self.hosts[&own], &self.hosts[&other]);
-            own.trusts(other) && other.valid_certificate(Side::Peers, self.now).is_some()
-        };
-        !self.has_certificates || (accepts(one, other) && accepts(other, one))
     }
 }
 
@@ -158,34 +165,22 @@ impl Host {
         &self.tls[side as usize]
     }
 
-    pub fn has_due_certificate(&self, now: Duration) -> bool {
-        let mut all = self.tls.iter().flat_map(|files| &files.certificate);
-        all.any(|certificate| certificate.expires_at < now + LIFETIME / 3)
+    /// The date that this host's clock shows.
+    pub fn clock(&self, now: Duration) -> u64 {
+        date(now).saturating_add_signed(60 * i64::from(self.minutes_ahead))
     }
 
-    /// etcd starts with an expired certificate too.
-    pub(super) fn check_tls_files(&self) -> Result<(), &'static str> {
-        self.tls.iter().try_for_each(|files| match files {
-            TlsFiles { certificate: Some(_), key: Some(_), trusted, .. } if !trusted.is_empty() => {
-                files.pair().map(drop).ok_or("tls: private key does not match public key")
-            }
-            _ => Err("open /etc/etcd/pki/peer.crt: no such file or directory"),
-        })
+    pub fn has_due_certificate(&self, now: Duration) -> bool {
+        let mut all = self.tls.iter().flat_map(|files| &files.certificate);
+        all.any(|certificate| certificate.expires < self.clock(now + LIFETIME / 3))
     }
 
     /// What a new handshake at this URL shows.
-    pub(super) fn certificate_at(&self, url: &Url) -> Option<String> {
-        let is_for_peers = self.process.as_ref()?.settings.peer_urls.iter().any(|own| own == url);
-        let side = if is_for_peers { Side::Peers } else { Side::Clients };
-        self.tls_files(side).pair().map(Certificate::fingerprint)
-    }
-
-    fn valid_certificate(&self, side: Side, now: Duration) -> Option<&Certificate> {
-        self.tls_files(side).pair().filter(|certificate| now <= certificate.expires_at)
-    }
-
-    fn trusts(&self, peer: &Self) -> bool {
-        let both = self.process.as_ref().zip(peer.tls_files(Side::Peers).certificate.as_ref());
-        both.is_some_and(|(own, shown)| own.trusted[Side::Peers as usize].contains(&shown.issuer))
+    pub(super) fn certificate_at(&self, url: &Url, now: Duration) -> Option<String> {
+        let mut ports = Side::BOTH.into_iter().filter_map(|side| self.running_port(side, now));
+        ports
+            .find(|port| port.listens_at(url.as_str()))?
+            .certificate()
+            .map(Certificate::fingerprint)
     }
 }

@@ -60,7 +60,9 @@ impl<'w> Answer<'w> {
     }
 
     fn at(self, endpoints: &BTreeSet<Url>) -> bool {
-        self.process.settings.client_urls.iter().any(|url| endpoints.contains(url))
+        let settings = &self.process.settings;
+        settings.client_urls.iter().any(|url| endpoints.contains(url))
+            || settings.client_listeners().any(|own| endpoints.iter().any(|it| it.as_str() == own))
     }
 }
 
@@ -268,7 +270,9 @@ impl Etcd for Client {
     }
 
     async fn certificate_at(&self, url: &Url) -> Option<String> {
-        self.world(|world| world.hosts.get(&host_number(url.host()))?.certificate_at(url))
+        self.world(|world| {
+            world.hosts.get(&host_number(url.host()))?.certificate_at(url, world.now)
+        })
     }
 
     async fn peer_issuers(&self, _: &Observation) -> PeerIssuers {
@@ -322,6 +326,7 @@ impl Etcd for Client {
                 .map(|process| &process.settings);
             settings.is_some_and(|own| {
                 own.peer_urls.iter().chain(&own.client_urls).any(|own| own == url)
+                    || own.client_listeners().any(|own| own == url.as_str())
             })
         })
     }

@@ -1,5 +1,6 @@
 //! The simulated hosts, as a driver and the hooks work on them. The guards are those of `src/drivers/shell`.
 
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -21,7 +22,7 @@ use crate::world::api_servers::Pod;
 use crate::world::bare_hosts::{Lack, Unconfigured};
 use crate::world::provisions::HostFile;
 use crate::world::{
-    Data, HEARTBEAT, Host, NETWORK, Power, QUOTA, Replica, SECOND, Settings, Wal, World,
+    Data, HEARTBEAT, Host, NETWORK, Power, Process, QUOTA, Replica, SECOND, Settings, Wal, World,
     host_number, in_effect, short_time,
 };
 
@@ -146,11 +147,16 @@ impl World {
         if site.keeps_originals() {
             [_, host.originals] = host.local_settings().originals_around(job);
         }
-        host.stored = Some(settings(job, host, site));
+        // A restart for an expired CA has no entry, and keeps the host's settings.
+        if job.entry.is_some() {
+            host.stored = Some(settings(job, host, site));
+        }
         host.starts_at_boot = true;
         // Over ssh, a start that writes settings replaces a process that the supervisor has started meanwhile.
         let mut both = host.process.iter().zip(&host.stored);
-        let is_outdated = both.any(|(process, new)| process.settings.heartbeat != new.heartbeat);
+        let is_outdated = both.any(|(Process { settings: old, .. }, new)| {
+            old.heartbeat != new.heartbeat || old.access != new.access
+        });
         if matches!(job.op, Op::Restart { .. }) || (site.refreshes() && is_outdated) {
             host.process = None;
         }
@@ -373,7 +379,20 @@ pub fn settings(job: &Job, host: &Host, site: &Site) -> Settings {
         token: is_new.then(|| all.get("ETCD_INITIAL_CLUSTER_TOKEN").cloned().unwrap_or_default()),
         forces_new_cluster: keeps_others
             && host.stored.as_ref().is_some_and(|stored| stored.forces_new_cluster),
+        access: if site.provisions { approved_access(job, host) } else { BTreeMap::new() },
     }
+}
+
+/// The `ssh` driver writes only the changes that the check of the hosts has approved.
+fn approved_access(job: &Job, host: &Host) -> BTreeMap<String, String> {
+    let mut access = host.stored.as_ref().map_or_default(|stored| stored.access.clone());
+    for (name, value) in job.approval.changes().filter(|it| Settings::is_about_access(it.0)) {
+        match value {
+            Some(value) => access.insert(name.to_owned(), value.to_owned()),
+            None => access.remove(name),
+        };
+    }
+    access
 }
 
 impl State {
@@ -434,6 +453,14 @@ impl Machines {
         self.0.with(|State { world, site, .. }| {
             let host = world.reach(address).ok()?;
             site.keeps_originals().then(|| host.local_settings().redacted())
+        })
+    }
+
+    /// No mishap is aimed at a record. One at the first file or the last separates the records from the files.
+    fn write_records(&self, provision: &Provision, after: bool) -> Result<(), Finding> {
+        self.0.with(|State { world, judge, shown, site, .. }| {
+            judge.before_effect(Effect::Key, shown.as_deref(), world, site);
+            world.write_records(provision, after)
         })
     }
 
@@ -642,6 +669,7 @@ impl HostOperations for Machines {
     /// Each file is an effect of its own, so a mishap may leave some of them written.
     async fn provide(&self, provision: &Provision) -> Result<Provided, Finding> {
         let mut provided = Provided::default();
+        self.write_records(provision, false)?;
         for file in HostFile::all(provision) {
             let write = |State { world, shown, .. }: &mut State| {
                 world.write_file(provision, file, &shown.as_ref().unwrap().topology, &mut provided)
@@ -649,6 +677,7 @@ impl HostOperations for Machines {
             let done = self.0.effect(Effect::Provide(provision, file), PATIENCE, write).await;
             done.unwrap_or_else(|Failed| Err(failed("the program has failed")))?;
         }
+        self.write_records(provision, true)?;
         self.0.sleep(SECOND / 2).await;
         Ok(provided)
     }

@@ -3,9 +3,10 @@
 use etcdplan::internal::{
     BinarySource, Finding, InstallationAnswer, Provided, Provision, Topology,
 };
-use strum::IntoEnumIterator as _;
+use serde_json::json;
 
-use crate::story::{Ca, Incident, MINORS, Supply, release};
+use crate::story::{Authorities, CaFile, Incident, MINORS, Supply, release};
+use crate::world::authorities::Usage;
 use crate::world::bare_hosts::Lack;
 use crate::world::certificates::{Certificate, DAY, Key, LIFETIME, Side};
 use crate::world::driver::failed;
@@ -60,6 +61,11 @@ impl World {
                     host.is_installed_by_hook = false;
                 }
             }
+            Incident::Clock(number, minutes) => {
+                self.host(number).minutes_ahead = minutes;
+                self.pass(6 * SECOND);
+            }
+            Incident::OperatorClock(minutes) => self.operator_minutes_ahead = minutes,
             Incident::Without(supply) => _ = self.missing.insert(supply),
             Incident::With(supply) => _ = self.missing.remove(&supply),
         }
@@ -89,36 +95,45 @@ impl World {
         topology: &Topology,
         provided: &mut Provided,
     ) -> Result<(), Finding> {
-        let now = self.now;
+        let (now, operator_clock) = (self.now, self.operator_clock());
         let host = self.reach(&provision.host)?;
         let side = |place: usize| Side::of_path(&provision.tls[place].path) as usize;
         match file {
             HostFile::Binary => return self.install(provision),
             HostFile::Authorities(place) => {
-                let blocks =
-                    pem::parse_many(&provision.tls[place].authorities().unwrap().pem).unwrap();
-                let is_in_file =
-                    |ca: &Ca| blocks.iter().any(|it| *it.contents() == **ca.certificate().der());
+                let file = CaFile::from_pem(&provision.tls[place].authorities().unwrap().pem);
                 let files = &mut host.tls[side(place)];
-                (files.trusted, files.trusted_since) =
-                    (Ca::iter().filter(is_in_file).collect(), now);
+                files.trusted_before =
+                    std::mem::replace(&mut files.trusted, file.0.into_iter().collect());
+                files.trusted_since = now;
             }
             HostFile::Key(place) => host.tls[side(place)].key = Some(Key(now)),
             HostFile::Certificate(place) => {
                 let (write, files) = (&provision.tls[place], &mut host.tls[side(place)]);
                 let old_key = files.certificate.as_ref().map(|old| old.key);
                 let key = if write.new_key_path().is_some() { files.key } else { old_key };
-                let new = Certificate {
-                    issuer: issuer_in(topology),
-                    key: key.ok_or_else(|| failed("the host has lost its files"))?,
-                    names: write.certificate().unwrap().names.clone(),
-                    expires_at: now + LIFETIME,
-                };
+                let key = key.ok_or_else(|| failed("the host has lost its files"))?;
+                let ca = Authorities::of(topology, Side::of_path(&write.path)).unwrap().ca;
+                let new = issue(provision, place, &ca, key, operator_clock);
                 provided.certificates.insert(write.path.clone(), new.fingerprint());
                 files.certificate = Some(new);
             }
             HostFile::Unit if host.binary().is_some() => host.lacks = None,
             HostFile::Unit => return Err(failed("the host has lost its files")),
+        }
+        Ok(())
+    }
+
+    /// Stores the records that are written before the TLS files, or else those that are written `after` them.
+    pub(super) fn write_records(
+        &mut self,
+        provision: &Provision,
+        after: bool,
+    ) -> Result<(), Finding> {
+        for write in provision.records.iter().filter(|write| write.forgets == after) {
+            self.reach(&provision.host)?
+                .tls_records
+                .insert(write.record.path.clone(), json!(write.record));
         }
         Ok(())
     }
@@ -150,7 +165,22 @@ impl Host {
     }
 }
 
-/// The CA in `tls.ca`.
-pub fn issuer_in(topology: &Topology) -> Ca {
-    Ca::iter().find(|ca| topology.tls.iter().any(|tls| tls.ca == ca.path())).unwrap()
+/// The certificate that the driver issues for one place in `provision.tls`.
+fn issue(
+    provision: &Provision,
+    place: usize,
+    ca: &CaFile,
+    key: Key,
+    own_clock: u64,
+) -> Certificate {
+    let (wanted, clocks) = (provision.tls[place].certificate().unwrap(), provision.clocks.unwrap());
+    let expires = clocks.median.unsigned_abs() + LIFETIME.as_secs();
+    let mut new = Certificate::new(ca, key, wanted.names.clone(), expires);
+    new.begins = clocks.earliest.unsigned_abs().min(own_clock) - 3600;
+    new.chain.extend(wanted.further_chain.iter().flat_map(|pem| CaFile::from_pem(pem).0));
+    new.usages.retain(|usage| match usage {
+        Usage::Server => wanted.is_for_servers,
+        Usage::Client => wanted.is_for_clients,
+    });
+    new
 }

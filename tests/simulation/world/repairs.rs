@@ -93,6 +93,7 @@ impl World {
             heartbeat: model.heartbeat,
             token: None,
             forces_new_cluster: false,
+            access: <_>::default(),
         });
         let is_healthy = replica.voters().all(|voter| self.serves(replica.cluster, voter.id));
         (is_healthy && replica.members.iter().all(|member| member.peer_urls != typed))

@@ -1,8 +1,9 @@
 //! The world in a few lines, for the end of a transcript.
 
 use std::fmt;
+use std::time::Duration;
 
-use crate::world::certificates::DAY;
+use crate::world::certificates::{DAY, date};
 use crate::world::{Host, World};
 
 impl fmt::Display for World {
@@ -23,12 +24,15 @@ impl fmt::Display for Host {
         self.lacks.iter().try_for_each(|lack| write!(f, ", lacks {lack:?}"))?;
         for files in &self.tls {
             let Some(own) = &files.certificate else { continue };
-            let day = own.expires_at.as_secs() / DAY.as_secs();
+            let day = own.expires.saturating_sub(date(Duration::ZERO)) / DAY.as_secs();
             write!(
                 f,
                 ", a certificate of {} until day {day} beside {:?}",
                 own.issuer, files.trusted
             )?;
+        }
+        for listener in self.stored.iter().flat_map(|it| it.client_listeners()) {
+            write!(f, ", {listener}")?;
         }
         if let Some(process) = &self.process {
             write!(f, ", 3.{} runs with the leader {:?}", process.minor, process.leader)?;

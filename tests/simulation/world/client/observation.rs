@@ -8,11 +8,12 @@ use etcdplan::internal::{
     LiveMember, MemberId, Observation, Role, Size, Version,
 };
 use std::collections::BTreeSet;
-use std::time::UNIX_EPOCH;
+use std::time::{Duration, UNIX_EPOCH};
 
 impl World {
     pub fn date(&self) -> String {
-        humantime::format_rfc3339_seconds(UNIX_EPOCH + EPOCH + self.now).to_string()
+        let now = UNIX_EPOCH + Duration::from_secs(self.operator_clock());
+        humantime::format_rfc3339_seconds(now).to_string()
     }
 
     /// Once one member has listed the others, all that run are asked.

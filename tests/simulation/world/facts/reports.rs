@@ -144,7 +144,7 @@ impl Host {
     }
 }
 
-fn variables(settings: &Settings) -> BTreeMap<&'static str, String> {
+fn variables(settings: &Settings) -> BTreeMap<&str, String> {
     let Settings { name, peer_urls, client_urls, initial_cluster, token, .. } = settings;
     let listed: Vec<_> =
         initial_cluster.iter().map(|(name, urls)| format!("{name}={urls}")).collect();
@@ -167,8 +167,9 @@ fn variables(settings: &Settings) -> BTreeMap<&'static str, String> {
         ("ETCD_PEER_CERT_FILE", "/etc/etcd/server.crt"),
         ("ETCD_PEER_KEY_FILE", "/etc/etcd/server.key"),
     ];
-    all.extend(
-        tls.into_iter().filter(|_| settings.has_tls()).map(|(name, file)| (name, file.to_owned())),
-    );
+    if settings.access.is_empty() && settings.has_tls() {
+        all.extend(tls.map(|(name, file)| (name, file.to_owned())));
+    }
+    all.extend(settings.access.iter().map(|(name, value)| (name.as_str(), value.clone())));
     all
 }
