@@ -17,6 +17,7 @@ mod reboot;
 mod recorded;
 mod recovery;
 mod refresh;
+mod released;
 mod relocation;
 mod removed_data;
 mod setting_rule;

@@ -61,6 +61,7 @@ mod reboots;
 mod recorded_settings;
 mod recovery;
 mod released;
+mod released_provisions;
 mod report;
 mod rollouts;
 mod rules;

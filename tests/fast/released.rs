@@ -158,10 +158,12 @@ fn change_ids_stay() {
                 assert_eq!(today["findings"][0]["code"], *code, "{release:?}: {name}");
             } else if release.0 != "6e237da" || !CHANGE_A_RECORDED_VALUE.contains(&name.as_str()) {
                 let (today, saved) = (release.plan_today(&arguments), release.saved_plan(&name));
-                // Earlier ids do not cover secrets, so they must not approve a plan that has some.
-                let has_secrets = today.pointer("/requires/secretDigests").is_some();
+                // An id that does not cover secrets must not approve a plan that has some.
+                let covers_secrets =
+                    |plan: &Value| plan.pointer("/requires/secretDigests").is_some();
+                let must_stay = covers_secrets(&today) == covers_secrets(&saved);
                 let is_same = today["changeID"] == saved["changeID"];
-                assert_eq!(is_same, !has_secrets, "{release:?}: {name}");
+                assert_eq!(is_same, must_stay, "{release:?}: {name}");
             }
         }
     }

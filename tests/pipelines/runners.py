@@ -24,7 +24,7 @@ def released_action() -> Path:
     run(
         "git", "-c", "safe.directory=*", "archive", f"--output={folder}.tar", commit, "action", "action.yml", cwd=SOURCE
     )
-    run("tar", "-xf", f"{folder}.tar", "--exclude=comment-on-file", cwd=folder)
+    run("tar", "-xf", f"{folder}.tar", cwd=folder)
     return folder
 
 

@@ -4,7 +4,7 @@ import os
 import shutil
 from unittest import mock
 
-from cluster import PASSWORDS, Cluster
+from cluster import Cluster
 from machine import append, replace
 from repository import Request
 from runners import ACTION, released_action
@@ -31,9 +31,8 @@ class Stops(Story):
     def test_the_last_release_stops_and_this_one_resumes(self) -> None:
         staging, production = self.two_clusters(voters=3)
         self.github.action = released_action()
-        self.github.is_plan_isolated = False
         path = f"{os.environ['RELEASED']}:{os.environ['PATH']}"
-        with mock.patch.dict(os.environ, PATH=path, ETCDPLAN_PASSWORD=PASSWORDS["root"]):
+        with mock.patch.dict(os.environ, PATH=path):
             request = self.fail_in_staging(staging, production)
             self.github.apply(self.repository.merge(request)).fails()
 

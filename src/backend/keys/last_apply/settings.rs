@@ -233,6 +233,44 @@ mod tests {
     }
 
     #[test]
+    fn the_records_of_clusters_on_hosts_are_read() {
+        let sample = |name: &str| {
+            std::fs::read_to_string(format!("tests/released/4c11215b/keys/{name}.json")).unwrap()
+        };
+        for name in ["created", "named", "kubespray"] {
+            let (text, stored) = (sample(name), json::read::<Value>(&sample(name)).unwrap());
+            let settings = json::read::<SettingsPart>(&text).unwrap().settings.unwrap();
+            assert_eq!(settings.kubespray, name == "kubespray");
+            assert_eq!(serde_json::json!(settings), stored["settings"], "{name}");
+            assert!(json::read::<ListsPart>(&text).unwrap().has_listed_defaults);
+        }
+
+        for (name, field) in [
+            ("rotating", "secretsDigest"),
+            ("new-names", "newNames"),
+            ("continued-recovery", "continuedRecovery"),
+            ("unrecorded-settings", "writesUnrecordedSettings"),
+        ] {
+            let stored: Value = json::read(&sample(name)).unwrap();
+            let read = serde_json::json!(json::read::<IntentPart>(&sample(name)).unwrap().intent);
+            assert_eq!(read.get(field), Some(stored["intent"].get(field).unwrap()), "{name}");
+        }
+    }
+
+    #[test]
+    fn the_released_notes_of_a_start_without_a_quorum_are_read() {
+        let sample = include_str!("../../../../tests/released/4c11215b/deferred.json");
+        let deferred: DeferredWrites = json::read(sample).unwrap();
+        let given: GivenSettings = json::read(deferred.last_value(STARTS).unwrap()).unwrap();
+        let originals: RecordedOriginals =
+            json::read(deferred.last_value(START_ORIGINALS).unwrap()).unwrap();
+
+        let member = given.0.keys().next().unwrap().to_string();
+        assert_eq!(serde_json::json!(given)[&member]["ETCD_MAX_WALS"], "7");
+        assert_eq!(serde_json::json!(originals)[&member]["ETCD_MAX_WALS"], "5");
+    }
+
+    #[test]
     fn the_originals_in_a_released_record_are_read() {
         let sample = |name: &str| {
             std::fs::read_to_string(format!("tests/released/43f365d7/keys/{name}.json")).unwrap()

@@ -197,3 +197,16 @@ fn what_makes_a_start_fail_is_a_fault() {
         assert_eq!(faults.iter().map(|fault| &fault.why).collect::<Vec<_>>(), expected, "{lines}");
     }
 }
+
+#[test]
+fn the_unit_that_a_release_wrote_is_read_and_edited() {
+    for state in ["created", "upgraded"] {
+        let file = |path: &str| {
+            std::fs::read_to_string(format!("tests/released/4c11215b/hosts/{state}{path}")).unwrap()
+        };
+        let settings = "/etc/default/etcd";
+        let mut host = Host::new(&[(UNIT, &file(UNIT)), (settings, &file(settings))]);
+        assert!(host.shown().contains("=/etc/etcd/pki/peer-ca.crt"), "{}", host.shown());
+        assert_eq!(host.write(&["name=other"]).unwrap(), [settings]);
+    }
+}

@@ -1,0 +1,8 @@
+apiVersion: etcdplan/v2
+cluster: { name: bed, id: "42e6c5e776302e5c" }
+driver: { kind: ssh, ssh: { configFile: ../bed/ssh/config } }
+policy: { minHealthyTime: 0s }
+connect: { endpoints: [https://10.77.0.11:2379], caFile: ../bed/ca.crt, certFile: ../bed/client.crt, keyFile: ../bed/client.key }
+host: { env: { ETCD_QUOTA_BACKEND_BYTES: "8589934592" } }
+members:
+  - { name: one, peerURLs: [https://10.77.0.15:2380], clientURLs: [https://10.77.0.15:2379], data: copy }
