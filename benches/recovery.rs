@@ -28,8 +28,7 @@ use bed::Bed;
 use on_hosts::{fill, peak_mib, print_etcd_version, set_up, shell};
 use writers::{connect, runtime};
 
-const RECOVER: &str = r#"exec "$ETCDPLAN" apply -f bed.yaml --yes \
-  --lost h$1 --lost h$2 --confirm-lost h$1 --confirm-lost h$2"#;
+const RECOVER: &str = r#"exec "$ETCDPLAN" apply -f bed.yaml --yes --lost h$1 --lost h$2"#;
 
 const BY_HAND: &str = r"ssh -F ssh/config 10.77.0.11 sudo sh -e <<'END'
 systemctl stop etcd
@@ -84,9 +83,10 @@ fn measure() {
             for (name, survivor) in
                 [("idle", Survivor::Idle), ("busy", Survivor::Busy), ("silent", Survivor::Unaware)]
             {
+                let confirmed = cluster::confirm_lost(&others);
                 let lost = lose(&mut others, survivor);
                 let Measured { first_write, whole, peak_mib } =
-                    time(&format!("set -- {} {}; {RECOVER}", lost[0], lost[1]));
+                    time(&format!("set -- {} {}; {RECOVER} {confirmed}", lost[0], lost[1]));
                 let ratio = first_write.div_duration_f64(by_hand);
                 let [first, whole] = [first_write, whole].map(|it| it.as_secs_f64());
                 println!("  {name:6} {first:10.2} s {ratio:6.2} {whole:6.1} s {peak_mib:3} MiB");

@@ -17,6 +17,7 @@ mod crashes;
 pub(crate) mod ending;
 pub(crate) mod expected_change_id;
 pub(crate) mod live;
+mod missing_members;
 pub(crate) mod operator;
 pub(crate) mod phases;
 pub(crate) mod run;

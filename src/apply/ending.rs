@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::apply::crashes::{ServingProcess, check_at_end};
+use crate::apply::missing_members;
 use crate::apply::session::RunEnd;
 use crate::apply::session::aftermath::Aftermath;
 use crate::backend::keys::last_apply;
@@ -78,9 +79,18 @@ pub enum Shortfall {
     OtherClientUrls,
     /// The cluster does not match the file that `apply -f` was given. Applying it again continues.
     ChangesLeft,
+    /// A recovery has left out entries of the file, such as those whose hosts cannot be reached.
+    MissingMembers,
     /// The cluster has no leader, does not answer, or still disagrees on its members. For a plan that only runs a hook,
     /// any health problem counts.
     Unhealthy,
+}
+
+impl Shortfall {
+    /// Whether the cluster works, and a later apply has more to do.
+    const fn is_work_left(self) -> bool {
+        matches!(self, Self::ChangesLeft | Self::MissingMembers)
+    }
 }
 
 impl ApplyEnding {
@@ -135,7 +145,7 @@ impl ApplyEnding {
     /// The exit code of the command.
     pub fn exit(&self) -> Exit {
         match &self.result {
-            Ok(outcome) if outcome.shortfall == Some(Shortfall::ChangesLeft) => Exit::Partial,
+            Ok(outcome) if outcome.shortfall.is_some_and(Shortfall::is_work_left) => Exit::Partial,
             Ok(outcome) if outcome.shortfall.is_some() => Exit::Refused,
             Ok(_) => Exit::Done,
             Err(findings) if !self.has_acted => Exit::after(findings),
@@ -186,6 +196,7 @@ impl ClusterAfterApply {
             outcome.check_versions(plan, &live);
             outcome.check_client_urls(plan, &live);
         }
+        outcome.check_members(plan, &live);
         outcome.check_lists(plan, &live);
         outcome.check_free_space(plan, &live);
 
@@ -238,6 +249,16 @@ impl ClusterAfterApply {
         }
     }
 
+    /// Records a shortfall if a recovery has left out members of the file, unless there is another to report.
+    fn check_members(&mut self, plan: &Plan, live: &Observation) {
+        if self.shortfall.is_none()
+            && let Some(missing) = missing_members::after_recovery(plan, live)
+        {
+            self.findings.push(missing);
+            self.shortfall = Some(Shortfall::MissingMembers);
+        }
+    }
+
     /// Lists the alarms that block writes, and warns about each.
     fn note_active_alarms(&mut self, live: &Observation) {
         for alarm in [Disturbance::NoSpace, Disturbance::Corrupt, Disturbance::Inconsistent] {
@@ -283,9 +304,7 @@ impl ClusterAfterApply {
             let disarms = |step: &Step| matches!(step.op(), Op::Disarm { alarm } if *active == (*alarm).into());
             !found.contains(active) || plan.steps.iter().any(disarms)
         };
-        if self.alarms.iter().any(is_new)
-            && matches!(self.shortfall, None | Some(Shortfall::ChangesLeft))
-        {
+        if self.alarms.iter().any(is_new) && self.shortfall.is_none_or(Shortfall::is_work_left) {
             self.shortfall = Some(Shortfall::NewAlarm);
         }
     }

@@ -3,6 +3,7 @@
 mod ci_run;
 mod conclusion;
 mod confirmation;
+mod lost_consent;
 pub(crate) mod recorder;
 mod result;
 pub(crate) mod rollout;

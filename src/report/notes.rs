@@ -76,9 +76,7 @@ pub(super) fn below_steps(plan: &Plan, reader: ReportAudience, depth: Depth) -> 
     lines.extend(new_hosts::note(plan));
     if !plan.confirm_lost.is_empty() {
         let names = plan.confirm_lost.iter().map(code).collect::<Vec<_>>().join(", ");
-        lines.push(
-            format!("`apply` asks you to confirm by name that these are lost: {names}.").into(),
-        );
+        lines.push(format!("`apply` asks you to confirm that these are lost: {names}.").into());
     }
     if depth == Depth::Verbose
         && reader == ReportAudience::Operator

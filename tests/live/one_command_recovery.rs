@@ -5,7 +5,6 @@ use support::Program;
 use crate::changes::Stage;
 
 const RECOVER: &str = "apply -f test.yaml --lost m3 --lost m4 --yes";
-const CONFIRMED: &str = "--confirm-lost m3 --confirm-lost m4";
 
 /// Three members run, and the file has these `members` and the cluster's id.
 fn with_file(members: &str) -> Stage {
@@ -15,14 +14,31 @@ fn with_file(members: &str) -> Stage {
     stage
 }
 
+/// The flags that confirm m3 and m4 as lost, with the ids that they have now.
+fn confirmation(stage: &Stage) -> String {
+    let seen = stage.command("observe -f test.yaml").output().unwrap().stdout;
+    let seen: serde_json::Value = serde_json::from_slice(&seen).unwrap();
+    let flags = ["m3", "m4"].map(|name| {
+        let member = seen["members"].as_array().unwrap().iter().find(|it| it["name"] == name);
+        format!("--confirm-lost {}", member.unwrap()["id"].as_str().unwrap())
+    });
+    flags.join(" ")
+}
+
 #[test]
 fn the_same_command_finishes_a_recovery_with_the_id_of_the_lost_cluster() {
     let stage = with_file("m2 m5 m6");
-    assert!(stage.run(&format!("{RECOVER} {CONFIRMED}"), 3).contains("[E0480]"));
+    let confirmed = confirmation(&stage);
+    assert!(stage.run(&format!("{RECOVER} {confirmed}"), 3).contains("[E0480]"));
 
     stage.kill(&["m2", "m3", "m4"]);
-    assert!(stage.run(RECOVER, 64).contains(CONFIRMED));
-    let stopped = stage.run(&format!("{RECOVER} {CONFIRMED} --until 3"), 0);
+    // The names, or the ids of earlier members, may come from the command of an earlier recovery.
+    for flags in ["", "--confirm-lost m3 --confirm-lost m4", "--confirm-lost 3a --confirm-lost 4a"]
+    {
+        let told = stage.run(&format!("{RECOVER} {flags}"), 64);
+        assert!(told.contains(&confirmed), "{told}");
+    }
+    let stopped = stage.run(&format!("{RECOVER} {confirmed} --until 3"), 0);
     assert!(stopped.contains("cluster.id: ") && stopped.contains("To continue: "), "{stopped}");
     assert!(stopped.contains("Never start etcd on m3, m4"), "{stopped}");
 
@@ -36,6 +52,7 @@ fn the_same_command_finishes_a_recovery_with_the_id_of_the_lost_cluster() {
 #[test]
 fn a_lost_name_that_is_used_again_is_not_told_to_stay_down() {
     let stage = with_file("m2 m3 m5");
+    let confirmed = confirmation(&stage);
     stage.edit(|file| {
         let address = stage.servers.address(6);
         file["members"][1]["peerURLs"][0] = format!("http://{address}:2380").into();
@@ -43,7 +60,7 @@ fn a_lost_name_that_is_used_again_is_not_told_to_stay_down() {
     });
     stage.kill(&["m2", "m3", "m4"]);
     std::fs::remove_dir_all(stage.folder.path().join("hosts/m3")).unwrap();
-    let told = stage.run(&format!("{RECOVER} {CONFIRMED}"), 0);
+    let told = stage.run(&format!("{RECOVER} {confirmed}"), 0);
     assert!(told.contains("Never start etcd on the old host of m3, m4"), "{told}");
 }
 

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 
 use crate::bed;
-use crate::cluster::{endpoint, make_leader};
+use crate::cluster::{confirm_lost, endpoint, make_leader};
 use crate::layouts::Layout;
 use crate::operator::{self, Output, apply, plan};
 
@@ -53,12 +53,13 @@ pub(crate) fn run(_: &Layout) {
     replace_dead(4, 3, "");
     replace_dead(3, 4, &format!("--endpoints {}", [1, 2, 3].map(endpoint).join(",")));
 
+    let confirmed = confirm_lost(&[2, 4]);
     for (lost, spare) in [(2, 3), (4, 5)] {
         bed::run(lost, "systemctl stop etcd");
         bed::cut(lost);
         operator::replace(lost, spare);
     }
-    let mut applied = apply("--lost h2 --lost h4 --confirm-lost h2 --confirm-lost h4", 0);
+    let mut applied = apply(&format!("--lost h2 --lost h4 {confirmed}"), 0);
     assert_eq!(Costs::in_log(&applied.all).logins, RECOVERY.logins, "logins of the whole recovery");
     applied.all.truncate(applied.all.find("start h1: 1 voter").unwrap());
     RECOVERY.assert_covers(&applied);

@@ -2,7 +2,7 @@
 //! empty directories.
 
 use crate::bed::{self, cut, power_on, run, wait_for};
-use crate::cluster::{await_health, processes, voters};
+use crate::cluster::{await_health, confirm_lost, processes, voters};
 use crate::layouts::Layout;
 use crate::operator::{self, TOPOLOGY, apply, edit_member, etcdplan};
 use crate::pace::Pace;
@@ -22,6 +22,7 @@ pub(crate) fn story(layout: &Layout) {
 /// The survivor runs on, and the file stays as it is.
 fn hosts_that_are_off_join_later(layout: &Layout) {
     println!("== hosts that are off join later");
+    let recover = &format!("--lost h2 --lost h3 {}", confirm_lost(&[2, 3]));
     for host in [2, 3] {
         run(host, "systemctl disable etcd");
         cut(host);
@@ -31,9 +32,8 @@ fn hosts_that_are_off_join_later(layout: &Layout) {
         status.all.contains("quorum").then_some(status)
     });
     status.mentions(&["etcdplan recover"]);
-    let recover = "--lost h2 --lost h3 --confirm-lost h2 --confirm-lost h3";
-    let recovered = apply(recover, 0);
-    recovered.mentions(&["repair each lost host", "stop h1"]);
+    let recovered = apply(recover, 5);
+    recovered.mentions(&["repair each lost host", "stop h1", "fewer members than the file"]);
     name_the_cluster(&recovered.all);
     // The lost hosts are still in the file.
     apply(recover, 3).mentions(&["nothing to recover", "`h2` does not join"]);

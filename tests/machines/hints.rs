@@ -113,9 +113,14 @@ pub(crate) fn take_step(hint: &str, file: &mut String) -> bool {
 fn paste(command: &str) {
     let line = command.strip_prefix("etcdplan ").unwrap();
     if line.starts_with("apply ") {
-        let lost = line.split(" --lost ").skip(1).filter_map(|rest| rest.split(' ').next());
-        let answers: String = lost.flat_map(|name| [" --confirm-lost ", name]).collect();
-        let output = operator::etcdplan(&format!("{line} --yes{answers}"), 0).all;
+        let mut output = Run::start(&format!("{line} --yes")).finish();
+        if let Some((_, flags)) = output.all.split_once("are gone permanently, pass") {
+            let flags = flags.split('`').nth(1).unwrap();
+            output = Run::start(&format!("{line} --yes {flags}")).finish();
+        }
+        // A later hint adds the members that a recovery has left out.
+        let code = if output.all.contains("[E0464]") { 5 } else { 0 };
+        let output = output.expect(code).all;
         if output.contains("cluster.id: \"") {
             name_the_cluster(&output);
         }

@@ -108,3 +108,23 @@ fn a_recovery_is_not_finished_beside_the_old_cluster() {
     );
     assert!(printed.contains("E0483") && printed.ends_with("exit code 3"), "{printed}");
 }
+
+#[test]
+fn a_recovery_that_leaves_out_members_exits_with_5() {
+    // A recovery adds only one learner.
+    let restore = "vanish 2\nvanish 3\nfile m1 m4/learner m5/learner version=3.6";
+    let at_once = "recover --at-once --lost m2,m3";
+    for lines in [
+        format!("{restore}\n{at_once}"),
+        format!("{restore}\n{at_once} --until 4\n{at_once}"),
+        format!("{restore}\nrecover --lost m2,m3"),
+        "crash 1\ncrash 2\nvanish 3\nfile m1 m2 m4 version=3.6\nrecover --lost m3".to_owned(),
+    ] {
+        let story = format!("cluster m1 m2 m3 version=3.6 driver=process\n{lines}");
+        let printed = last_output(&story);
+        assert!(printed.contains("E0464") && printed.ends_with("exit code 5"), "{printed}");
+
+        let rest = last_output(&format!("{story}\nfile m1 m4 m5 version=3.6\napply"));
+        assert!(rest.contains("promote m5") && rest.ends_with("exit code 0"), "{rest}");
+    }
+}

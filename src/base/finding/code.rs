@@ -243,6 +243,7 @@ codes! {
         "E0460" ChangedByPrepareHook,
         "E0462" BackupUnderOtherName,
         "E0463" UpgradeNeedsBackup,
+        "E0464" RecoveryLacksMembers,
         "E0470" NoVoterForBackup,
         "E0473" BackupFailed,
         "E0474" DamagedBackup,

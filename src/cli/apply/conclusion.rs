@@ -151,6 +151,7 @@ pub(super) fn reservation(outcome: &ClusterAfterApply) -> Option<&'static str> {
         (Some(Shortfall::OtherVersion), None) => "a member runs a different version of etcd",
         (Some(Shortfall::OtherClientUrls), None) => "a member differs from the file",
         (Some(Shortfall::ChangesLeft), None) => "some changes of the file are left",
+        (Some(Shortfall::MissingMembers), None) => "the cluster has fewer members than the file",
         (Some(Shortfall::Unhealthy), None) => "the cluster is not healthy",
         (None, None) => return None,
     })

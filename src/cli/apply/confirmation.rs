@@ -7,9 +7,9 @@ use std::time::Duration;
 use crate::apply::cluster_name::ClusterCheck;
 use crate::apply::without_run::Consent;
 use crate::base::finding::{Code, Finding};
+use crate::cli::apply::lost_consent::LostConsent;
 use crate::cli::args::ApplyArgs;
 use crate::cli::console::{Console, cancelled};
-use crate::cluster::member::Name;
 use crate::cluster::op::Op;
 use crate::plan::Plan;
 use crate::plan::caveats::Caveat;
@@ -46,19 +46,12 @@ pub(super) fn confirm(
         return confirm_unverified_cluster(plan, args, console);
     }
 
-    let is_confirmed = |name: &str| args.confirm_lost.iter().any(|confirmed| confirmed == name);
-    let unconfirmed = || plan.confirm_lost.iter().filter(|lost| !is_confirmed(lost));
-    let unseen = |lost: &Name| format!("Could not inspect the machine of `{lost}`.");
-    if args.yes && unconfirmed().next().is_some() {
-        let flags = shell_words::join(unconfirmed().flat_map(|lost| ["--confirm-lost", lost]));
-        return Err(Code::CannotPrompt
-            .error("`--yes` does not confirm that a member is lost")
-            .details(unconfirmed().map(unseen))
-            .help(format!("if these members are gone permanently, pass `{flags}`")));
+    let lost = LostConsent::new(plan, args);
+    if args.yes {
+        lost.check_flags()?;
     }
-
-    for lost in unconfirmed() {
-        ask(&[unseen(lost)], "If it is gone permanently,", &[lost], console)?;
+    for member in lost.unconfirmed() {
+        ask(&[member.doubt()], "If it is gone permanently,", &[member.name], console)?;
     }
     ask_once(&[plan], args, console)
 }

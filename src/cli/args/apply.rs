@@ -107,8 +107,8 @@ pub(crate) struct ApplyArgs {
     pub no_verify: bool,
     #[command(flatten)]
     pub recovery: recovery::RecoveryFlags,
-    /// Confirm non-interactively that this member is permanently lost
-    #[arg(long, value_name = "NAME", help_heading = "Recovery")]
+    /// Confirm non-interactively that this member is permanently lost. For a saved plan, its name also works
+    #[arg(long, value_name = "ID", help_heading = "Recovery")]
     pub confirm_lost: Vec<String>,
     #[command(flatten)]
     pub host_program: recovery::HostProgramFlag,

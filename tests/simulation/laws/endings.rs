@@ -17,7 +17,10 @@ impl Judge {
         status: impl FnOnce() -> Output,
         world: &World,
     ) {
-        let is_done = output.exit == Some(Exit::Done) && output.is_complete;
+        // Such a recovery has done all that its plan says.
+        let lacks_members = output.exit == Some(Exit::Partial)
+            && output.at_the_end.iter().any(|finding| finding.code == "E0464");
+        let is_done = (output.exit == Some(Exit::Done) || lacks_members) && output.is_complete;
         if is_done && !plan.steps.is_empty() {
             self.finished_plans.insert(plan.plan_id.clone());
         }
@@ -116,6 +119,13 @@ impl Judge {
             done(
                 !is_left_drained || output.leaves_hooks_to_the_operator(),
                 "a member is left drained",
+            );
+        }
+        if matches!(plan.purpose(), PlanPurpose::Recovery | PlanPurpose::RollBack) {
+            done(
+                output.exit != Some(Exit::Done)
+                    || replica.members.len() >= plan.topology.members.len(),
+                "a recovery has left out members",
             );
         }
         if !matches!(plan.purpose(), PlanPurpose::Change | PlanPurpose::Bootstrap)

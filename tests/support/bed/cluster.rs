@@ -59,6 +59,12 @@ pub fn status(host: usize) -> Status {
     }
 }
 
+/// The flags with which `apply -f` gives up these members. They must still answer.
+pub fn confirm_lost(hosts: &[usize]) -> String {
+    let flags = hosts.iter().map(|host| format!("--confirm-lost {:x}", status(*host).id));
+    flags.collect::<Vec<_>>().join(" ")
+}
+
 pub fn leader(hosts: &[usize]) -> usize {
     wait_for("a leader", || hosts.iter().copied().find(|&host| status(host).is_leader))
 }
