@@ -60,8 +60,8 @@ pub async fn plan_live(
         if let Some(jump) = tls_files::jump_to_https(file, &sites).filter(|_| made.is_err()) {
             return Err(jump.into());
         }
-        let live = &planning.gathered.recording.live;
-        if let Some(renewal) = certificate_repair::plan(file, live, sites, request.allow_outage) {
+        let seen = &planning.gathered.recording;
+        if let Some(renewal) = certificate_repair::plan(file, seen, sites, request.allow_outage) {
             let check_of_made = planning.last_check.clone();
             let renewal = Box::pin(planning.with_check(renewal)).await;
             if request.is_plain_change() {

@@ -9,6 +9,7 @@ mod bystanders;
 pub(crate) mod compare_discarded_data;
 mod control_plane;
 pub(crate) mod emptiness;
+pub(super) mod foreign_hosts;
 mod generated_files;
 pub(crate) mod installers;
 mod join_over_old_data;
@@ -119,6 +120,8 @@ pub(crate) fn review(
 ) -> PreflightResult {
     let TlsReview { writes: tls, records, restarts, mut findings, hosts_afterwards } =
         tls_files::review(plan, hosts);
+    let changed = tls.iter().map(|write| &write.member).chain(&restarts);
+    findings.splice(0..0, foreign_hosts::refusals(plan, hosts, changed));
     // The steps would only repeat such a refusal in other words.
     if findings.iter().any(|finding| finding.severity > Severity::Warning) {
         return PreflightResult { findings, ..PreflightResult::default() };

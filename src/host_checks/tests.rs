@@ -4,6 +4,7 @@ mod container;
 mod control_plane;
 mod disk;
 pub(crate) mod fixture;
+mod foreign_hosts;
 mod installer;
 mod kubespray;
 mod leftover_override;

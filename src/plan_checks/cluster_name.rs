@@ -6,7 +6,7 @@
 //! | recorded name | a plan that keeps a member | a plan that keeps none |
 //! |---|---|---|
 //! | the file's | runs | runs |
-//! | a different one | is refused if it has steps | is refused |
+//! | a different one | is refused if it has any effect | is refused |
 //! | `adopt`'s placeholder | runs if it keeps most members | is refused |
 //! | none | runs, and records the name | is refused, or needs a person if the name cannot be recorded now |
 
@@ -29,11 +29,15 @@ use crate::topology::{DataPolicy, MemberSpec, PLACEHOLDER_NAME};
 pub(crate) type RecordedName<'a> = Result<Option<&'a str>, &'a UnreadKeys>;
 
 impl Plan {
-    /// Whether the recorded name decides if this plan may run. Bootstraps and recoveries have their own rules.
+    /// Whether the recorded name decides if this plan may run. Files and hooks count like steps.
     pub(crate) fn depends_on_name(&self) -> bool {
-        let purpose = self.purpose();
-        !self.steps.is_empty()
-            && matches!(purpose, PlanPurpose::Change | PlanPurpose::Upkeep | PlanPurpose::Destroy)
+        match self.purpose() {
+            PlanPurpose::Change | PlanPurpose::Upkeep | PlanPurpose::Destroy => self.needs_run(),
+            // Expired certificates may keep every member from answering.
+            PlanPurpose::Renewal => !self.base.members.is_empty(),
+            // These have their own rules.
+            PlanPurpose::Bootstrap | PlanPurpose::Recovery | PlanPurpose::RollBack => false,
+        }
     }
 
     /// Judges this plan by the cluster's `recorded` name. Returns a warning if a person must confirm the plan.
@@ -50,7 +54,7 @@ impl Plan {
         if let Ok(Some(name)) = recorded {
             return match self.other_name(Some(name)) {
                 Some(PLACEHOLDER_NAME) if self.has_most_members_of(now) => Ok(None),
-                Some(other) => Err(self.steps_under_other_name(other)),
+                Some(other) => Err(self.change_under_other_name(other)),
                 None => Ok(None),
             };
         }
@@ -136,7 +140,7 @@ impl Plan {
     /// has a member of the cluster.
     pub(crate) fn record_name(&self, record: &mut SettingsRecord) {
         // `doctor` advises a file from `adopt` for one repair. Its name would lock the operator's real file out.
-        let may_be_repair = !self.steps.is_empty() && self.purpose() != PlanPurpose::Bootstrap;
+        let may_be_repair = self.needs_run() && self.purpose() != PlanPurpose::Bootstrap;
         if may_be_repair && self.topology.cluster.name == PLACEHOLDER_NAME {
             return;
         }
@@ -158,11 +162,11 @@ impl Plan {
         }
     }
 
-    fn steps_under_other_name(&self, recorded: &str) -> Finding {
+    fn change_under_other_name(&self, recorded: &str) -> Finding {
         let wanted = &self.topology.cluster.name;
         Code::ClusterNameMismatch
             .refusal(format!("the cluster that answers is `{recorded}`, not `{wanted}`"))
-            .detail("a cluster is renamed only by an apply that has no steps")
+            .detail("a cluster is renamed only by an apply that changes nothing else")
             .help(Hint::correct_endpoints())
             .help(format!(
                 "if this file is for `{recorded}`, set `cluster.name` back to that, and rename the cluster after this change"
@@ -201,4 +205,20 @@ fn stays(member: &LiveMember, entry: &MemberSpec) -> bool {
 
 pub(crate) fn located(member: &LiveMember) -> String {
     format!("{member} is at `{}`", member.peer_urls)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_saved_plan_without_steps_needs_the_recorded_name() {
+        for name in ["named", "stopped-api-server"] {
+            let path = format!("tests/released/4c11215b/plans/{name}.json");
+            let plan = Plan::from_json(&std::fs::read_to_string(path).unwrap()).unwrap();
+            assert!(plan.steps.is_empty() && plan.depends_on_name(), "{name}");
+            assert_eq!(plan.check_name(&plan.base, Ok(Some("bed"))), Ok(None));
+            assert_eq!(plan.check_name(&plan.base, Ok(Some("prod"))).unwrap_err().code, "E0549");
+        }
+    }
 }

@@ -10,6 +10,8 @@ use crate::cluster::member::ClusterId;
 use crate::cluster::observation::{Disturbance, LiveMember, Observation};
 use crate::cluster::op::Op;
 use crate::evidence::default_ids::{DEFAULT_IDS, is_described_by};
+use crate::evidence::recording::Recording;
+use crate::plan::caveats::Caveat;
 use crate::plan::diff::{Change, ChangeKind};
 use crate::plan_checks::cluster_name::located;
 use crate::planner::draft::PlanDraft;
@@ -41,6 +43,35 @@ pub(super) fn check_for_change(
         return Err(refusal.help(help));
     }
     Err(refusal)
+}
+
+/// Judges a draft by the cluster's recorded name, and adds the caveat if a person must confirm the cluster.
+pub(super) fn check_name(draft: &mut PlanDraft, recording: &Recording) -> Result<(), Finding> {
+    if let Some(warning) = draft.check_name(&recording.live, recording.evidence.recorded_name())? {
+        draft.add_caveat(Caveat::UnverifiedCluster, warning);
+    }
+    Ok(())
+}
+
+/// Checks the name for a draft without steps, once its files and hooks are known. A refusal takes the place of its
+/// files, and of the rename that the draft has announced.
+pub(super) fn check_name_without_steps(draft: &mut PlanDraft, recording: &Recording) {
+    let Err(refusal) = check_name(draft, recording) else { return };
+    draft.findings.retain(|finding| !finding.is(Code::ClusterIsRenamed));
+    draft.hosts.iter_mut().for_each(|hosts| hosts.tls.clear());
+    draft.refuse(vec![refusal]);
+}
+
+/// Refuses a repair of certificates if a cluster answers, and is not the one in the file.
+pub(super) fn check_for_renewal(
+    draft: &mut PlanDraft,
+    recording: &Recording,
+) -> Result<(), Finding> {
+    if recording.live.members.is_empty() {
+        return Ok(());
+    }
+    is_this_cluster(&draft.topology, &draft.base)?;
+    check_name(draft, recording)
 }
 
 /// Refuses upkeep unless a peer URL, or an id and the name, tie the cluster to the file.

@@ -46,14 +46,11 @@ impl Planner<'_> {
     pub(super) fn plan(self, scope: PlanScope<'_>) -> Plan {
         let (mut draft, mut earlier) = self.draft(scope);
         // This comes after the choice of a draft, because an interrupted plan is rebuilt without the cluster's name.
-        match draft.check_name(&self.recording.live, self.recording.evidence.recorded_name()) {
-            Ok(None) => {}
-            Ok(Some(warning)) => draft.add_caveat(Caveat::UnverifiedCluster, warning),
-            Err(refusal) => {
-                draft.refuse(vec![refusal]);
-                earlier = None;
-            }
+        if let Err(refusal) = cluster_identity::check_name(&mut draft, self.recording) {
+            draft.refuse(vec![refusal]);
+            earlier = None;
         }
+        let needs_no_step = draft.steps.is_empty() && !draft.is_refused();
         reverts::decide_in_outage(&mut draft, self.recording, self.file);
 
         // The plan's id covers the order of its findings, and so the order of these phases.
@@ -61,6 +58,9 @@ impl Planner<'_> {
         self.add_requirements(&mut draft);
         self.add_notices(&mut draft, earlier);
         self.check_steps_and_hosts(&mut draft, scope.drift);
+        if needs_no_step {
+            cluster_identity::check_name_without_steps(&mut draft, self.recording);
+        }
         interrupted_move::offer_to_finish(&mut draft, self.recording);
         draft.seal()
     }

@@ -20,6 +20,7 @@ mod advice;
 mod aftermath;
 mod api_servers;
 mod canaries;
+mod cluster_names;
 mod costs;
 mod coverage;
 mod generator;

@@ -488,11 +488,16 @@ impl World {
 
     /// Adds the file's name to the record of the last apply.
     pub fn record_name(&mut self) {
+        self.record_as("life");
+    }
+
+    /// Gives the cluster this name in the record of the last apply.
+    pub fn record_as(&mut self, name: &str) {
         let key = etcdplan::internal::LAST_APPLY_KEY;
         self.commit(|replica| {
             let old = replica.keys.get(key).map_or("{}", |record| &**record);
             let mut record: serde_json::Value = serde_json::from_str(old).unwrap();
-            record["clusterName"] = "life".into();
+            record["clusterName"] = name.into();
             Rc::make_mut(&mut replica.keys).insert(key.to_owned(), record.to_string().into());
         });
     }

@@ -10,6 +10,7 @@ use crate::base::text::listed;
 use crate::cluster::member::Name;
 use crate::evidence::certificates::AFTER_THE_CA;
 use crate::evidence::hosts::{FileState, MemberSites, ReasonToIssue, TlsWrite};
+use crate::evidence::recording::Recording;
 use crate::host_checks::start_obstacles::FailureCause;
 use crate::host_checks::tls_files;
 use crate::plan::Plan;
@@ -26,7 +27,8 @@ impl<'a> OutageContext<'a> {
         let hosts = MemberSites(self.reports.iter().map(|report| report.site.clone()).collect());
         let has_expired_ca = tls_files::has_expired_ca(file, &hosts);
         let live = self.live.cloned().unwrap_or_default();
-        let plan = certificate_repair::plan(file, &live, hosts, true)?;
+        let recording = Recording { live, evidence: self.file.evidence.clone() };
+        let plan = certificate_repair::plan(file, &recording, hosts, true)?;
 
         let repairs: Vec<_> = plan.tls_writes().iter().filter(|write| write.repairs()).collect();
         let is_repaired =

@@ -127,7 +127,7 @@ impl Bed {
     fn repair(&self, allow_outage: bool) -> Option<Plan> {
         certificate_repair::plan(
             &self.topology,
-            &Observation::default(),
+            &Observation::default().into(),
             self.hosts.clone(),
             allow_outage,
         )

@@ -2,23 +2,24 @@
 //! from the cluster.
 
 use crate::base::finding::{Code, Finding};
-use crate::cluster::observation::Observation;
 use crate::evidence::hosts::{MemberSites, TlsWrite};
+use crate::evidence::recording::Recording;
 use crate::host_checks::{preflight, tls_files};
 use crate::plan::Plan;
 use crate::plan::purpose::PlanPurpose;
+use crate::planner::cluster_identity;
 use crate::planner::draft::PlanDraft;
 use crate::topology::TopologyFile;
 
 /// Returns `None` unless the `hosts` have a fault that the file's `tls` section can repair.
 pub(crate) fn plan(
     file: &TopologyFile,
-    live: &Observation,
+    recording: &Recording,
     hosts: MemberSites,
     allow_outage: bool,
 ) -> Option<Plan> {
     file.tls.as_ref()?;
-    let mut draft = PlanDraft::new(file, live);
+    let mut draft = PlanDraft::new(file, &recording.live);
     draft.begin(PlanPurpose::Renewal);
     let has_expired_ca = tls_files::has_expired_ca(file, &hosts);
     let is_allowed = allow_outage || (file.policy.allow_outage && file.voters().count() < 3);
@@ -28,7 +29,8 @@ pub(crate) fn plan(
     if !has_expired_ca && !review.writes.iter().any(TlsWrite::repairs) {
         return None;
     }
-    draft.add(check_cluster(file, &hosts));
+    let other_cluster = cluster_identity::check_for_renewal(&mut draft, recording).err();
+    draft.add(other_cluster.or_else(|| check_cluster(file, &hosts)));
     draft.add(review.findings);
     let section = preflight::review(&draft, &hosts, None).section(&draft, hosts, Vec::new());
     draft.hosts = Some(section);
