@@ -7,6 +7,7 @@ mod host_program;
 mod inspect;
 mod login;
 mod lost_members;
+mod member_keys;
 mod mux;
 mod peer_programs;
 mod perform;

@@ -297,13 +297,7 @@ impl Need<'_> {
                     .help(format!("name another path in the `host.env` of {member}")));
             }
         }
-
-        match write.new_key_path() {
-            Some(path) if self.facts.has_io_log => Err(Code::SudoWouldLogData
-                .refusal(format!("`{host}`: sudo would log the new key `{path}`"))
-                .help("turn `log_input` and `log_output` off for this user in sudoers")),
-            _ => Ok(()),
-        }
+        Ok(())
     }
 
     fn check_is_own(&self, path: &str, found: &InstallationAnswer) -> Result<(), Finding> {

@@ -13,13 +13,12 @@ use rcgen::{
 };
 use rustls::SignatureScheme;
 use rustls::pki_types::pem::PemObject as _;
-use rustls::pki_types::{AlgorithmIdentifier, PrivateKeyDer, alg_id};
+use rustls::pki_types::{AlgorithmIdentifier, SubjectPublicKeyInfoDer, alg_id};
 use rustls::sign::SigningKey;
 use sha2::{Digest as _, Sha256};
 use x509_parser::extensions::ParsedExtension;
 use x509_parser::parse_x509_certificate;
 
-use crate::base::p521::signing_key;
 use crate::evidence::hosts::{
     Certificate, CertificateSubject, CertifiedKey, Clocks, NewCertificate,
 };
@@ -54,9 +53,9 @@ struct CopiedFields {
 
 type AnyError = Box<dyn std::error::Error + Send + Sync>;
 
-/// Returns a new ECDSA key as PEM.
-pub(crate) fn new_key() -> Result<String, AnyError> {
-    Ok(KeyPair::generate()?.serialize_pem())
+/// Returns a public key as PEM, for a certificate that is only issued as a trial.
+pub(crate) fn stand_in_key() -> Result<String, AnyError> {
+    Ok(KeyPair::generate()?.public_key_pem())
 }
 
 impl Signer {
@@ -70,7 +69,8 @@ impl Signer {
         is_its_key.then_some(Self { certificate, key, lifetime })
     }
 
-    /// Returns the certificate, followed by the intermediate CAs. `new_key` is its key as PEM, unless the old one is kept.
+    /// Returns the certificate, followed by the intermediate CAs. `new_key` is its public key as PEM, unless the old one
+    /// is kept.
     pub(crate) fn issue(
         &self,
         new: &NewCertificate,
@@ -80,11 +80,9 @@ impl Signer {
         let public_key = match &new.key {
             CertifiedKey::Kept(old) => CopiedFields::of(old)?.public_key,
             CertifiedKey::NewEcdsa | CertifiedKey::NewRsa => {
-                let key = signing_key(&PrivateKeyDer::from_pem_slice(
-                    new_key.unwrap_or_default().as_bytes(),
-                )?);
-                key.and_then(|key| Some(key.public_key()?.to_vec()))
-                    .ok_or("the new key is unreadable")?
+                let pem = new_key.unwrap_or_default().as_bytes();
+                let key = SubjectPublicKeyInfoDer::from_pem_slice(pem);
+                key.map_err(|_| "the new key is unreadable")?.to_vec()
             }
         };
         let ca = CopiedFields::of(&self.certificate.der)?;

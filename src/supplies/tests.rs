@@ -64,7 +64,7 @@ impl Desk {
     fn issue(&self, subject: CertificateSubject, key: CertifiedKey) {
         let new = NewCertificate { subject, key, ..new_certificate() };
         let now = Clocks::at(seconds(&now()).unwrap());
-        let key = issue::new_key().unwrap();
+        let key = issue::stand_in_key().unwrap();
         let own = self.signer("secret").unwrap().issue(&new, Some(&key), now).unwrap();
         fs::write(self.0.path().join("own.crt"), own.to_pem()).unwrap();
 
@@ -144,7 +144,7 @@ fn no_name_is_signed_that_the_ca_may_not_sign() {
     let issue = |name: &str| {
         let new = NewCertificate { names: [name.to_owned()].into(), ..new_certificate() };
         let now = Clocks::at(seconds(&now()).unwrap());
-        desk.signer("").unwrap().issue(&new, Some(&issue::new_key().unwrap()), now)
+        desk.signer("").unwrap().issue(&new, Some(&issue::stand_in_key().unwrap()), now)
     };
     assert_eq!(issue("a.example.org").unwrap().names, ["a.example.org"]);
     assert!(issue("example.com").unwrap_err().to_string().contains("name constraints"));

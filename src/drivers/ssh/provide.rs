@@ -1,7 +1,6 @@
 //! Puts an account, binaries, TLS files and a unit on a host, in one script. Every file travels on that script's input,
-//! so no key is ever in a command line or on this machine's disk.
+//! except for private keys, which `member_keys.rs` generates on the host.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,11 +9,12 @@ use serde_json::json;
 use crate::base::amount::{day, now, seconds};
 use crate::base::finding::{Code, Finding};
 use crate::drivers::script::for_provision;
+use crate::drivers::ssh::member_keys::{GENERATED, NewKey};
 use crate::drivers::ssh::script_runner::log_sent;
 use crate::drivers::ssh::{SshDriver, peer_programs, probe};
 use crate::drivers::{HostDriver, Machines};
 use crate::evidence::hosts::{
-    Certificate, CertifiedKey, Clocks, NewCertificate, ReasonToIssue, TlsContent, TlsRecord,
+    Certificate, Clocks, NewCertificate, ReasonToIssue, TlsContent, TlsRecord,
     TlsWrite,
 };
 use crate::plan::provisioning::{
@@ -27,10 +27,6 @@ use crate::topology::TlsSide;
 
 /// How long a host may take to accept one block of a file, or to sync them all.
 const SILENCE: Duration = Duration::from_secs(300);
-
-/// ring generates no RSA keys, and every host with sshd has ssh-keygen.
-const NEW_RSA_KEY: &str = r#"folder=$(mktemp -d) && trap 'rm -r "$folder"' EXIT &&
-ssh-keygen -q -t rsa -b 2048 -m PEM -N '' -f "$folder/key" </dev/null && cat "$folder/key""#;
 
 /// The script for one provision, and the files on its input.
 #[derive(Default)]
@@ -59,7 +55,7 @@ impl Machines {
     pub(crate) async fn fetch_supplies(&self, provision: &Provision) -> Vec<Finding> {
         let Ok(ssh) = self.ssh() else { return Vec::new() };
         let trial = |write: &TlsWrite| {
-            let key = issue::new_key().ok()?;
+            let key = issue::stand_in_key().ok()?;
             ssh.issue(write, write.certificate()?, Some(&key), provision.clocks).err()
         };
         let mut refusals: Vec<_> = provision.tls.iter().filter_map(trial).collect();
@@ -113,13 +109,17 @@ impl SshDriver {
         }
         let keys = self.new_keys(tls).await?;
         records.iter().filter(|it| !it.forgets).for_each(|it| script.write_record(&it.record));
+        // Keys come before their certificates. One that shares a file with its certificate is written with it.
+        for (path, key) in keys.iter().filter(|(path, _)| tls.iter().all(|it| it.path != **path)) {
+            script.write_key(path, String::new(), key, user);
+        }
         for write in tls {
             match &write.content {
                 TlsContent::Authorities(new) => script.write_authorities(write, &new.pem),
                 TlsContent::Certificate(new) => {
-                    let key =
-                        write.new_key_path().and_then(|path| keys.get(path)).map(String::as_str);
-                    let certificate = self.issue(write, new, key, *clocks)?;
+                    let key = write.new_key_path().and_then(|path| keys.get(path));
+                    let public = key.map(|key| key.public.as_str());
+                    let certificate = self.issue(write, new, public, *clocks)?;
                     script.write_certificate(write, new, &certificate, key, user);
                 }
             }
@@ -179,32 +179,6 @@ impl SshDriver {
             }
             BinarySource::Previous => peer_programs::previous(&self.client, host, program).await,
         }
-    }
-
-    /// Generates each new key as PEM, by its path. Two certificates may share one.
-    async fn new_keys<'w>(
-        &self,
-        writes: &'w [TlsWrite],
-    ) -> Result<BTreeMap<&'w str, String>, Finding> {
-        let mut keys = BTreeMap::new();
-        for write in writes {
-            let Some(NewCertificate { key, key_path, .. }) = write.certificate() else { continue };
-            let failed = Code::CannotIssue
-                .error(format!("cannot generate `{key_path}` for {}", write.member));
-            let key = match key {
-                CertifiedKey::Kept(_) => continue,
-                CertifiedKey::NewEcdsa => issue::new_key().map_err(|why| failed.detail(why))?,
-                CertifiedKey::NewRsa => {
-                    let call = self
-                        .client
-                        .start(&write.host, NEW_RSA_KEY, SILENCE, "generate a key", failed)
-                        .await?;
-                    call.lines().await?.join("\n") + "\n"
-                }
-            };
-            keys.insert(key_path.as_str(), key);
-        }
-        Ok(keys)
     }
 
     fn issue(
@@ -301,26 +275,25 @@ impl<'a> ProvisionScript<'a> {
         self.receive_text(&record.stored_at(), format!("{}\n", json!(record)), "644", "root");
     }
 
+    /// Writes a file that ends with a new key.
+    fn write_key(&mut self, path: &str, certificates: String, key: &NewKey, user: &str) {
+        self.receive_text(path, certificates + GENERATED, "600", user);
+        self.call(["append_key", path, &key.variable]);
+    }
+
     fn write_certificate(
         &mut self,
         write: &TlsWrite,
         new: &NewCertificate,
         certificate: &Certificate,
-        key: Option<&str>,
+        key: Option<&NewKey>,
         user: &str,
     ) {
         let TlsWrite { path, host, .. } = write;
         let chain: String = certificate.all().map(Certificate::to_pem).collect();
         match key {
-            Some(key) if new.key_path == *path => {
-                self.receive_text(path, chain + key, "600", user);
-            }
-            Some(key) => {
-                if !self.paths.contains(&new.key_path) {
-                    self.receive_text(&new.key_path, key.to_owned(), "600", user);
-                }
-                self.receive_text(path, chain, "644", "root");
-            }
+            Some(key) if new.key_path == *path => self.write_key(path, chain, key, user),
+            Some(_) => self.receive_text(path, chain, "644", "root"),
             None => {
                 self.receive_text(path, chain, "644", "root");
                 self.call(["keep_rights", path]);

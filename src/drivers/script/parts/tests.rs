@@ -91,7 +91,8 @@ fn scripts_over_ssh_pass_shellcheck() {
     let reboot =
         over_ssh().pop().map(|(job, host)| Script::reboot_over_ssh(&job, &host).to_string());
     let installed = format!("{probe}\n{}", include_str!("../../shell/provide/installed.sh"));
-    let others = [probe, api_server, installed, for_provision(&[])];
+    let new_key = include_str!("../../shell/provide/new_key.sh").to_owned();
+    let others = [probe, api_server, installed, new_key, for_provision(&[])];
     for script in scripts.chain(transfers).chain(reboot).chain(others) {
         let mut shellcheck = Command::new("shellcheck");
         shellcheck.args(["--shell=sh", "--severity=warning", "-"]);

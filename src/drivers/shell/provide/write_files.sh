@@ -37,6 +37,13 @@ receive() {
   label_as "$1" file "$new"
 }
 
+# append_key PATH VARIABLE: completes a received file with the private key that this shell has generated.
+append_key() {
+  eval "key=\${$2-}"
+  [ -n "${key-}" ] || fail "the new key for $1 was lost with the ssh connection" "run the same command again"
+  printf '%s\n' "$key" | sed -n '/BEGIN.*PRIVATE KEY/,/END.*PRIVATE KEY/p' >>"$(beside "$1" new)"
+}
+
 # keep_rights PATH: whoever could read the old content can read the new.
 keep_rights() {
   [ -e "$1" ] || return 0
