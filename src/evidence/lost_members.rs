@@ -41,7 +41,7 @@ pub struct RemainingEtcd {
 pub(crate) enum PeerPort {
     /// Nothing, or an etcd of a different cluster.
     Harmless,
-    /// Something that names no cluster: a hung etcd, one whose peers have their own CA, or a proxy.
+    /// Something that names no cluster: a hung etcd, one that accepts only its peers, or a proxy.
     Unidentified(Url),
     /// An etcd of the lost cluster.
     LostCluster(Url),

@@ -44,7 +44,13 @@ pub async fn plan_recovery_or_rest(
         && let Some(recovered) = RecoveredCluster::new(file, remains, live, intent.as_ref())
     {
         match &recovered.begun {
-            Some(begun) => lost_members::check_none_is_back(begun, live, cluster).await?,
+            Some(begun) => {
+                let survey = &remains.survey;
+                Box::pin(lost_members::check_none_is_back(
+                    begun, file, survey, live, cluster, &*hosts,
+                ))
+                .await?;
+            }
             None => check_policy(&written.warnings)?,
         }
 

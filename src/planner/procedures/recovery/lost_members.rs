@@ -8,10 +8,12 @@ use crate::base::url::Url;
 use crate::cluster::member::Name;
 use crate::cluster::observation::LiveMember;
 use crate::cluster::op::Op;
+use crate::cluster::survey::Survey;
 use crate::evidence::lost_members::{LostMemberTraces, OldHost, PeerPort, RemainingEtcd};
 use crate::plan::Plan;
 use crate::planner::draft::PlanDraft;
 use crate::planner::procedures::recovery::roster::Roster;
+use crate::topology::Topology;
 
 /// The members that a plan leaves out of its new cluster without having seen their disks.
 pub(crate) fn given_up(plan: &Plan) -> impl Iterator<Item = &LiveMember> {
@@ -32,21 +34,40 @@ pub(crate) fn refusal(
         (_, PeerPort::LostCluster(url)) => Some(answers_its_peers(name, url)),
         (_, PeerPort::Harmless) | (OldHost::Clear, _) => None,
         _ if plan.requires().unrelated_peer_ports.contains(name) => None,
-        (host, PeerPort::Unidentified(url)) => Some(may_hang(plan, member, host, url)),
+        (host, PeerPort::Unidentified(url)) => {
+            Some(may_hang(&plan.topology, name, member, host, url))
+        }
+    }
+}
+
+/// Judges what was found at the old address of a member, once the recovered cluster serves. `survey` has the operator's
+/// `--disk` flags.
+pub(crate) fn refusal_after_recovery(
+    topology: &Topology,
+    survey: &Survey,
+    member: &LiveMember,
+    found: &LostMemberTraces,
+) -> Option<Finding> {
+    let name = &Name::from(member.to_string());
+    match (&found.host, &found.port) {
+        (_, PeerPort::Harmless) | (OldHost::Clear, PeerPort::Unidentified(_)) => None,
+        (_, PeerPort::LostCluster(url)) | (OldHost::HasMember(_), PeerPort::Unidentified(url)) => {
+            Some(runs_beside_the_recovered(member, url))
+        }
+        _ if is_declared_empty(survey, member, topology.member(name).is_none().then_some(name)) => {
+            None
+        }
+        (host, PeerPort::Unidentified(url)) => Some(may_hang(topology, name, member, host, url)),
     }
 }
 
 /// Records each lost member of which the operator has said, with an empty `--disk`, that its old address has no data.
 /// Returns a warning for each.
 pub(super) fn accept_unrelated_ports(draft: &mut PlanDraft, roster: &Roster<'_>) -> Vec<Finding> {
-    let is_empty = |name: &Name| roster.survey.disks.get(name).is_some_and(Option::is_none);
     let mut warnings = Vec::new();
     for entry in roster.members.iter().filter(|entry| entry.is_given_up()) {
         let Some(member) = &entry.listed else { continue };
-        // The name of an entry stands for the host in the file.
-        if is_empty(&member.id.to_string().into())
-            || (entry.spec.is_none() && is_empty(&entry.name))
-        {
+        if is_declared_empty(roster.survey, member, entry.spec.is_none().then_some(&entry.name)) {
             let (name, urls) = (&entry.name, &member.peer_urls);
             draft.requires.unrelated_peer_ports.insert(name.clone());
             let message =
@@ -58,8 +79,15 @@ pub(super) fn accept_unrelated_ports(draft: &mut PlanDraft, roster: &Roster<'_>)
     warnings
 }
 
+/// Whether an empty `--disk` names the member by its id, or by a name that no entry has. The name of an entry stands for
+/// the host in the file.
+fn is_declared_empty(survey: &Survey, member: &LiveMember, unlisted_name: Option<&Name>) -> bool {
+    let is_empty = |name: &Name| survey.disks.get(name).is_some_and(Option::is_none);
+    is_empty(&member.id.to_string().into()) || unlisted_name.is_some_and(is_empty)
+}
+
 /// The refusal for a member that came back after the recovered cluster had begun to serve.
-pub(crate) fn runs_beside_the_recovered(member: &LiveMember, url: &Url) -> Finding {
+fn runs_beside_the_recovered(member: &LiveMember, url: &Url) -> Finding {
     let host = url.host();
     let stop = HintTask::StopForeignEtcd
         .say(format!("stop etcd on `{host}`, and keep it from starting again"))
@@ -102,16 +130,21 @@ fn answers_its_peers(name: &Name, url: &Url) -> Finding {
         )
 }
 
-fn may_hang(plan: &Plan, member: &LiveMember, host: &OldHost, url: &Url) -> Finding {
-    let name = plan.name(member);
+fn may_hang(
+    topology: &Topology,
+    name: &Name,
+    member: &LiveMember,
+    host: &OldHost,
+    url: &Url,
+) -> Finding {
     let unread =
         if let OldHost::Unread(why) = host { why.as_str() } else { "its host was not read" };
-    let has_entry = plan.topology.member(&name).is_some();
+    let has_entry = topology.member(name).is_some();
     let key = if has_entry { member.id.to_string() } else { name.to_string() };
     let disk = shell_words::join(["--disk", &format!("{key}=gone.json")]);
     Code::PeerPortIsOpen
         .refusal(format!("`{name}` may not be lost: `{url}` accepts connections"))
-        .detail("a hung etcd looks like this, and could form a second cluster when it wakes up")
+        .detail("an etcd that hangs or accepts only its peers looks like this, and could form a second cluster")
         .detail(unread)
         .help("if that is its etcd: stop and disable it, or power its host off, and run this again")
         .help(
