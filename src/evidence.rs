@@ -18,6 +18,7 @@ pub(crate) mod histogram;
 pub(crate) mod hosts;
 pub(crate) mod installs;
 pub(crate) mod intent;
+pub(crate) mod key_deletion;
 pub(crate) mod keyspace;
 pub(crate) mod last_change;
 pub(crate) mod links;

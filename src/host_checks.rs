@@ -3,6 +3,7 @@
 //! `verdict.rs` is the entry. Nothing here does I/O, so a recording gives the same result as the hosts.
 
 pub(crate) mod delete_or_rename_data;
+pub(crate) mod departed_keys;
 pub(crate) mod kubespray;
 pub(crate) mod preflight;
 pub(crate) mod provisioning;

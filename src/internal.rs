@@ -61,6 +61,7 @@ pub use crate::evidence::hosts::last_start::HostReport;
 pub use crate::evidence::hosts::supervisor::EtcdStarter;
 pub use crate::evidence::hosts::{HostSection, MemberSites, ProbeScope};
 pub use crate::evidence::intent::{Intent, LAST_APPLY_KEY, Restarted};
+pub use crate::evidence::key_deletion::KeyDeletion;
 pub use crate::evidence::last_change::LastChange;
 pub use crate::evidence::links::BrokenLink;
 pub use crate::evidence::lost_members::{HostWait, OldHost, RemainingEtcd};

@@ -9,6 +9,7 @@ mod canaries;
 mod changed_members;
 mod dead_ends;
 pub(super) mod deadline;
+mod departed_keys;
 mod dispatch;
 mod downgrade_conversions;
 mod evidence;
@@ -163,7 +164,7 @@ pub async fn run_session<B: Backend>(
     aftermath.leftovers = session.leftovers();
     aftermath.failed_member = failed_member;
     aftermath.not_restarted = session.skipped_members();
-    aftermath.warnings.append(&mut session.history.unverified);
+    aftermath.warnings.append(&mut session.history.warnings);
     aftermath.warnings.extend(session.auxiliary.api_servers.left_to_do());
 
     let cluster_id = session.progress.last_observation.cluster_id;
@@ -211,8 +212,10 @@ struct RunHistory {
     /// The latest start of a member, kept to diagnose its failure. Set when the driver starts a member, or when a
     /// member does not come back from a reboot.
     last_start: Option<WatchedStart>,
-    /// A warning for each start whose settings could not be read.
-    unverified: Vec<Finding>,
+    /// A warning for each start whose settings could not be read, and each host whose keys could not be deleted.
+    warnings: Vec<Finding>,
+    /// The host and the path of each key that was deleted.
+    deleted_keys: BTreeSet<(String, String)>,
     stopped: StoppedMembers,
 }
 
@@ -415,6 +418,9 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
 
         if end.is_ok() && self.history.has_acted {
             Box::pin(self.forget_obsolete_originals()).await;
+        }
+        if end.is_ok() {
+            end = Box::pin(self.delete_departed_keys()).await.map_err(Vec::from);
         }
         let recorded = Box::pin(self.record_end(end.is_ok())).await;
         let is_last_apply = recorded.is_ok();

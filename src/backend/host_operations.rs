@@ -1,5 +1,6 @@
 //! The part of the boundary that reaches the members' hosts.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::base::finding::Finding;
@@ -8,6 +9,7 @@ use crate::cluster::observation::{LiveMember, Observation};
 use crate::drivers::{CopyProgress, Script};
 use crate::evidence::disks::DiskInspections;
 use crate::evidence::hosts;
+use crate::evidence::key_deletion::KeyDeletion;
 use crate::evidence::lost_members::{HostWait, OldHost};
 use crate::evidence::originals::{HostSettings, StartOriginals};
 use crate::evidence::process::ProcessIds;
@@ -68,6 +70,14 @@ pub trait HostOperations {
 
     /// Puts binaries, certificates and a unit on a host. Each file is replaced atomically, and this is safe to repeat.
     fn provide(&self, provision: &Provision) -> impl Future<Output = Result<Provided, Finding>>;
+
+    /// Deletes the keys of a member that has left a host. Returns those that must stay, each with the reason. This is safe
+    /// to repeat.
+    fn delete_keys(
+        &self,
+        deletion: &KeyDeletion,
+        live: &Observation,
+    ) -> impl Future<Output = Result<BTreeMap<String, String>, Finding>>;
 
     /// Reads the hosts of a plan's reboots afresh.
     fn read_for_reboots(&self, plan: &Plan) -> impl Future<Output = PlanFacts>;

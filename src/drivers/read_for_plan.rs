@@ -214,7 +214,7 @@ fn within_reach(plan: &Plan) -> (Topology, Observation) {
 
 /// Whether `host` is this machine. An IP address is local if the kernel chooses it as the source for a connection to
 /// itself. No packet is sent.
-fn is_this_machine(host: &str) -> bool {
+pub(super) fn is_this_machine(host: &str) -> bool {
     let Ok(address) = host.parse::<IpAddr>() else {
         let system = rustix::system::uname();
         return host == "localhost" || system.nodename().to_bytes() == host.as_bytes();

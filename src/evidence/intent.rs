@@ -15,6 +15,7 @@ use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::op::{Op, Origin};
 use crate::evidence::comparison::Divergence;
 use crate::evidence::given_settings::GivenSettings;
+use crate::evidence::key_deletion::KeyDeletion;
 use crate::evidence::reboots::Reboots;
 use crate::evidence::recorded_secrets::read_redacted;
 use crate::evidence::reviewed_scope::ReviewedScope;
@@ -114,6 +115,9 @@ pub struct Intent {
     /// The interrupted recovery that this apply continues.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) continued_recovery: Option<BegunRecovery>,
+    /// The keys to delete after the last step. A later plan shows them, and each host is checked before it loses any.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) delete_keys: Vec<KeyDeletion>,
 }
 
 /// What a recovery has left behind, and what it has restored.

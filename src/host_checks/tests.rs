@@ -2,6 +2,7 @@
 
 mod container;
 mod control_plane;
+mod departed_keys;
 mod disk;
 pub(crate) mod fixture;
 mod foreign_hosts;

@@ -66,10 +66,11 @@ impl Plan {
         [hosts].into_iter().chain(self.has_hooks().then(|| deferred_check(HOOKS))).collect()
     }
 
-    /// Whether the plan has a step, writes a certificate or starts an API server.
+    /// Whether the plan has a step, writes a certificate, deletes a key or starts an API server.
     pub(crate) fn changes_anything(&self) -> bool {
         !self.steps.is_empty()
             || self.changes_tls_files()
+            || !self.key_deletions().is_empty()
             || !self.requires.start_api_servers.is_empty()
     }
 

@@ -23,6 +23,9 @@ pub(crate) fn outline_without(plan: &Plan, skipped: &BTreeSet<Name>) -> String {
             Some("replace the expired CA, and restart the members at once")
         }
         _ if plan.steps.is_empty() && plan.changes_tls_files() => Some("renew certificates"),
+        _ if plan.steps.is_empty() && !plan.key_deletions().is_empty() => {
+            Some("delete the keys of former members")
+        }
         _ if plan.steps.is_empty() => Some("finish pending work, and change no member"),
         _ => None,
     };

@@ -9,6 +9,7 @@ use crate::base::text::Text;
 use crate::base::version::Version;
 use crate::cluster::member::Name;
 use crate::evidence::hosts::{Clocks, HostFacts, HostSection, TlsRecordWrite, TlsWrite};
+use crate::evidence::key_deletion::KeyDeletion;
 use crate::plan::{Plan, Step};
 use crate::topology::Hook;
 
@@ -196,6 +197,11 @@ impl Plan {
     pub(crate) fn defers_host_of(&self, member: &Name) -> bool {
         let site = self.sites().and_then(|sites| sites.of_entry(member));
         site.is_some_and(|site| site.facts().is_err_and(is_deferred_check))
+    }
+
+    /// The private keys that the plan deletes after its last step.
+    pub(crate) fn key_deletions(&self) -> &[KeyDeletion] {
+        &self.requires().delete_keys
     }
 
     /// The certificates and CA files that the plan writes.

@@ -11,6 +11,7 @@ use crate::cluster::member::Name;
 use crate::evidence::comparison::Divergence;
 use crate::evidence::hosts::{ApiServer, MemberChanges, MemberSites};
 use crate::evidence::intent::{Intent, Restarted, is_upkeep};
+use crate::evidence::key_deletion::KeyDeletion;
 use crate::evidence::recorded_secrets::Redact as _;
 use crate::evidence::settings_record::SettingsBase;
 use crate::evidence::silence::Silence;
@@ -108,6 +109,9 @@ pub(crate) struct Requirements {
     /// The plan only replaces rejected certificates or an expired CA, and needs no answer from the cluster.
     #[serde(skip_serializing_if = "json::is_default")]
     pub(crate) only_renews: bool,
+    /// After the last step, these private keys are deleted on the hosts that members have left.
+    #[serde(skip_serializing_if = "json::is_default")]
+    pub(crate) delete_keys: Vec<KeyDeletion>,
 }
 
 /// How the hosts are rebooted.
@@ -182,11 +186,12 @@ impl Plan {
         self.findings.iter().any(|finding| finding.severity > Severity::Warning)
     }
 
-    /// Whether `apply` has steps to perform, certificates to write, hooks to run or API servers to start. A plan without
-    /// steps has hooks only if a member is still out of service.
+    /// Whether `apply` has steps to perform, certificates to write, keys to delete, hooks to run or API servers to start. A
+    /// plan without steps has hooks only if a member is still out of service.
     pub fn needs_run(&self) -> bool {
         !self.steps.is_empty()
             || self.changes_tls_files()
+            || !self.key_deletions().is_empty()
             || self.hooks().programs().next().is_some()
             || !self.requires.start_api_servers.is_empty()
     }
@@ -271,6 +276,7 @@ impl Plan {
             ready_api_servers: BTreeSet::new(),
             undo: None,
             continued_recovery: None,
+            delete_keys: self.key_deletions().to_vec(),
         }
     }
 }

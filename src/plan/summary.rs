@@ -96,6 +96,7 @@ impl<'p> AffectedMembers<'p> {
 
         changing.extend(plan.tls_writes().iter().map(|write| &write.member));
         changing.extend(plan.joint_restarts());
+        changing.extend(plan.key_deletions().iter().map(|deletion| &deletion.member));
         if purpose == PlanPurpose::Bootstrap {
             joining.extend(plan.steps.first().map(|start| &start.action.member));
         }

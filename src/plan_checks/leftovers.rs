@@ -22,6 +22,8 @@ pub(crate) struct FinishedWork<'a> {
     pub live: &'a Observation,
     /// What the `ssh` driver found before the run.
     pub hosts: Option<&'a HostSection>,
+    /// The host and the path of each key that the run has deleted.
+    pub deleted_keys: &'a BTreeSet<(String, String)>,
 }
 
 impl FinishedWork<'_> {
@@ -46,7 +48,7 @@ impl FinishedWork<'_> {
                 let parts: Vec<_> = data
                     .into_iter()
                     .chain(facts.into_iter().flat_map(|it| installation(it, is_stopped)))
-                    .chain(keys(facts).filter(|_| self.plan.topology.tls.is_some()))
+                    .chain(self.keys(&job.place().host, facts))
                     .collect();
                 if !parts.is_empty() {
                     lines.push(format!("Left on `{}`: {}.", job.place().host, listed(parts)));
@@ -72,6 +74,17 @@ impl FinishedWork<'_> {
                 .iter()
                 .any(|step| matches!(step.op(), Op::Start { at } if at == job.place()));
         !is_listed && !is_reused
+    }
+
+    /// Names the private keys that stay after their member has left. Their certificates are valid until they expire.
+    fn keys(&self, host: &str, facts: Option<&HostFacts>) -> Option<String> {
+        self.plan.topology.tls.as_ref()?;
+        let Some(facts) = facts else { return Some("its private keys".to_owned()) };
+        let pairs = key_pairs(&facts.settings_in_use()?, &facts.supervisor);
+        let stays = |key: &String| !self.deleted_keys.contains(&(host.to_owned(), key.clone()));
+        let keys = pairs.into_iter().map(|(_, key)| key).filter(stays);
+        let paths: BTreeSet<_> = keys.map(|key| format!("`{key}`")).collect();
+        (!paths.is_empty()).then(|| format!("its private keys in {}", listed(paths)))
     }
 
     /// Describes the data of a stopped member. The steps that wipe or move it say themselves what they keep.
@@ -141,14 +154,6 @@ fn installation(facts: &HostFacts, is_stopped: bool) -> Vec<String> {
         Supervisor::Unknown => None,
     };
     settings.into_iter().chain(supervisor).collect()
-}
-
-/// Names the private keys of a member that has left. Their certificates stay valid until they expire.
-fn keys(facts: Option<&HostFacts>) -> Option<String> {
-    let Some(facts) = facts else { return Some("its private keys".to_owned()) };
-    let pairs = key_pairs(&facts.settings_in_use()?, &facts.supervisor);
-    let paths: BTreeSet<_> = pairs.into_iter().map(|(_, key)| format!("`{key}`")).collect();
-    (!paths.is_empty()).then(|| format!("its private keys in {}", listed(paths)))
 }
 
 fn settings_file(facts: &HostFacts) -> Option<&str> {

@@ -8,8 +8,10 @@ use crate::cluster::member::Name;
 use crate::cluster::op::Op;
 use crate::evidence::hosts::MemberSites;
 use crate::evidence::installs::InstallRecords;
+use crate::evidence::recording::Recording;
 use crate::evidence::unread_keys::UnreadKeys;
 use crate::evidence::versions;
+use crate::host_checks::departed_keys;
 use crate::host_checks::preflight::{self, PreflightResult};
 use crate::host_checks::{kubespray, tls_files};
 use crate::plan::caveats::Caveat;
@@ -57,6 +59,7 @@ impl Planner<'_> {
         self.warn(&mut draft);
         self.add_requirements(&mut draft);
         self.add_notices(&mut draft, earlier);
+        self.add_key_deletions(&mut draft);
         self.check_steps_and_hosts(&mut draft, scope.drift);
         if needs_no_step {
             cluster_identity::check_name_without_steps(&mut draft, self.recording);
@@ -255,6 +258,23 @@ impl Planner<'_> {
         }
         draft.add(recording.evidence.certificates.warnings(&recording.live));
         draft.add(tls_files::unread_renewals(self.file, recording).filter(|_| is_change));
+    }
+
+    /// Records the keys that `apply` deletes last.
+    fn add_key_deletions(self, draft: &mut PlanDraft) {
+        let Recording { live, evidence } = self.recording;
+        let Some(hosts) = evidence.hosts.as_ref().filter(|_| !draft.is_refused()) else { return };
+        let pending = evidence.intent.as_ref().map_or_default(|it| it.delete_keys.as_slice());
+        let deletions = departed_keys::deletions(draft, hosts, pending);
+
+        if draft.steps.is_empty() && draft.has(Caveat::LeavesEarlierWork) {
+            // Only an apply without a run can abandon that work.
+            draft.add(
+                deletions.iter().map(|it| it.not_done("the unfinished apply was to delete them")),
+            );
+        } else if !draft.steps.is_empty() || live.leader.is_some() {
+            draft.requires.delete_keys = deletions;
+        }
     }
 
     /// Checks the steps against the rule book and the hosts.

@@ -33,6 +33,11 @@ pub(super) fn summary(plan: &Plan, worst_problem: Option<&Finding>) -> Option<St
             "The certificates are renewed one member at a time. No member restarts.".to_owned(),
         );
     }
+    if plan.steps.is_empty() && !plan.key_deletions().is_empty() {
+        return Some(
+            "The plan only deletes the keys that an unfinished apply has left.".to_owned(),
+        );
+    }
     if plan.steps.is_empty() {
         return Some(what_matches(plan, worst_problem));
     }

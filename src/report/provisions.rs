@@ -1,4 +1,4 @@
-//! The installs and certificates of a plan, and who gains or loses access, one row for each.
+//! The installs, certificates and deleted keys of a plan, and who gains or loses access, one row for each.
 
 use crate::base::amount::day;
 use crate::base::text::{Text, listed};
@@ -7,6 +7,7 @@ use crate::evidence::hosts::{
     AccessChange, AccessOutcome, Certificate, Clocks, NewAuthorities, NewCertificate,
     PlannedInstall, ReasonToIssue, TlsContent, TlsWrite,
 };
+use crate::evidence::key_deletion::KeyDeletion;
 use crate::plan::{Plan, Step};
 use crate::report::{Row, Section, SectionKind, Sign, code, counted};
 
@@ -29,9 +30,11 @@ pub(super) fn sections(plan: &Plan) -> impl Iterator<Item = Section> {
         files.push(Row::new(line.sign, [line.what]));
     }
 
+    let keys = deleted_keys(plan).map(|line| Row::new(line.sign, [line.in_full()]));
     let all = [
         Section::diff("Installs", installs),
         Section::diff("Certificates", files),
+        Section::diff("Private keys", keys),
         Section::diff("Access", access(plan)),
     ];
     all.into_iter().flatten().map(|section| Section { kind: SectionKind::Settings, ..section })
@@ -40,6 +43,11 @@ pub(super) fn sections(plan: &Plan) -> impl Iterator<Item = Section> {
 /// Returns each line in full, with its member.
 pub(super) fn lines(plan: &Plan) -> impl Iterator<Item = (&Name, Text)> {
     installs(plan).into_iter().chain(tls_files(plan)).map(|line| (line.member, line.in_full()))
+}
+
+/// Returns a line in full for each key that is deleted after the last step.
+pub(super) fn last_lines(plan: &Plan) -> impl Iterator<Item = Text> {
+    deleted_keys(plan).map(|line| line.in_full())
 }
 
 impl ProvisionLine<'_> {
@@ -131,6 +139,15 @@ fn tls_file<'p>(plan: &Plan, write: &'p TlsWrite) -> ProvisionLine<'p> {
         ),
     };
     ProvisionLine { member, host, sign, what }
+}
+
+fn deleted_keys(plan: &Plan) -> impl Iterator<Item = ProvisionLine<'_>> {
+    plan.key_deletions().iter().flat_map(|KeyDeletion { member, host, paths, .. }| {
+        paths.iter().map(move |path| {
+            let what = format!("{} is deleted last, with its previous copy", code(path));
+            ProvisionLine { member, host, sign: Sign::Remove, what }
+        })
+    })
 }
 
 fn identity(NewCertificate { subject, names, .. }: &NewCertificate) -> String {

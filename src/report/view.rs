@@ -145,7 +145,7 @@ fn whole_graph(plan: &Plan) -> Vec<GraphStep> {
     with_provisions(steps.collect(), plan)
 }
 
-/// Adds a node for each install and TLS file, before the start of its member.
+/// Adds a node for each install and TLS file, before the start of its member, and for each deleted key, after all steps.
 fn with_provisions(mut steps: Vec<GraphStep>, plan: &Plan) -> Vec<GraphStep> {
     let mut nodes = Vec::new();
     for (id, (member, title)) in (steps.len() + 1..).zip(provisions::lines(plan)) {
@@ -155,7 +155,16 @@ fn with_provisions(mut steps: Vec<GraphStep>, plan: &Plan) -> Vec<GraphStep> {
         }
         nodes.push(GraphStep { id, title, depends_on: Vec::new() });
     }
-    [nodes, steps].concat()
+
+    let last =
+        steps.last().map(|it| Dependency { step: it.id, reason: "the change is complete".into() });
+    let deletions = (steps.len() + nodes.len() + 1..).zip(provisions::last_lines(plan));
+    let deletions = deletions.map(|(id, title)| GraphStep {
+        id,
+        title,
+        depends_on: Vec::from_iter(last.clone()),
+    });
+    nodes.into_iter().chain(steps).chain(deletions).collect()
 }
 
 pub(super) fn graph(plan: &Plan) -> Vec<GraphStep> {

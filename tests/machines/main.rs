@@ -233,6 +233,10 @@ const STORIES: &[Story] = &[
     Story { name: "own-reviewed", run: recordings::reviewed_edits, layouts: &[DEBIAN] },
     // A plan refuses a missing archive and an unfit CA; a second cluster on one host gets its own unit and files.
     Story { name: "own-second", run: provisions::second_cluster, layouts: &[DEBIAN] },
+    // No private key reaches sudo's I/O log, and a member that leaves its host loses its keys, also after a kill.
+    Story { name: "own-keys", run: provisions::keys, layouts: &[DEBIAN] },
+    // A recovery does not continue beside a lost member whose peer port rejects etcdplan's certificate.
+    Story { name: "own-lost", run: provisions::lost_member_returns, layouts: &[DEBIAN] },
     // An http cluster gets `tls`, then https URLs, and closes http.
     Story { name: "own-tls", run: provisions::from_http, layouts: &[DEBIAN] },
     // On hosts that have only ssh and sudo, one `apply` for each of: create a cluster, grow to five, replace a dead

@@ -10,7 +10,7 @@ use serde_yaml::Value;
 use support::Program;
 
 use crate::bare_hosts::{assert_members, count_keys, make_ca};
-use crate::bed::{address, cut, reboot, reinstall, run, succeed, wait_for, write};
+use crate::bed::{address, cut, power_on, reboot, reinstall, run, succeed, wait_for, write};
 use crate::cluster::{self, await_health, leader, process, status};
 use crate::downgrades::pack;
 use crate::layouts::Layout;
@@ -36,6 +36,14 @@ const HOLDING_MV: &str = r#"#!/bin/sh
 case $2 in */.*.new) ;; *) exec /bin/mv "$@" ;; esac
 ! grep -qsxF "$3" /run/held || exec /bin/mv "$@"
 echo "$3" >>/run/held && touch /run/holding
+while [ -e /run/holding ]; do sleep 0.05; done
+exit 1
+"#;
+
+/// Stands in for `rm`. It holds the deletion of a key, and fails once the test has killed etcdplan.
+const HOLDING_RM: &str = r#"#!/bin/sh
+case $* in *.previous*) ;; *) exec /bin/rm "$@" ;; esac
+touch /run/holding
 while [ -e /run/holding ]; do sleep 0.05; done
 exit 1
 "#;
@@ -71,7 +79,8 @@ fn whole_life(applies: Applies) {
     applies.apply("");
     assert_members(&[1, 2, 3, 4, 5]);
     set_members(&[1, 2, 3]);
-    operator::apply("", 0).mentions(&["its private keys in /etc/etcd/pki/peer.key"]);
+    operator::apply("", 0).mentions(&["deleted /etc/etcd/pki/peer.key"]);
+    assert_eq!([4, 5].map(keys_on), ["", ""]);
 
     println!("== a dead member is replaced, without any archive");
     reinstall(4);
@@ -329,6 +338,120 @@ pub(crate) fn second_cluster(_: &Layout) {
     let key = run(1, "rm /etc/events/peer.crt && cat /etc/events/key");
     operator::apply("", 0);
     assert_eq!((run(1, "cat /etc/events/key"), untouched()), (key, before));
+}
+
+/// The members' keys from their generation to their deletion, on hosts where sudo logs all input and output.
+pub(crate) fn keys(_: &Layout) {
+    begin(&[&Program::all().pop().unwrap()]);
+    for host in 1..=5 {
+        run(host, "echo 'Defaults log_input, log_output' >/etc/sudoers.d/log");
+    }
+    // Such a host does not hand out its key as a client's either.
+    let connect = "{ caFile: old.crt, certFile: ../client.crt, keyFile: ../client.key }";
+    edit(|topology| topology["connect"] = serde_yaml::from_str(connect).unwrap());
+    let set_variables = |host, variables: &[(&str, &str)]| {
+        for (name, value) in variables {
+            operator::edit_member(host, |member| member["host"]["env"][*name] = (*value).into());
+        }
+    };
+
+    println!(
+        "== ECDSA keys, one RSA key for both certificates, and a key in its certificate's file"
+    );
+    set_members(&[1, 2, 3]);
+    let suites = "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256,TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384";
+    let (shared, both) = ("/etc/etcd/pki/key", "/etc/etcd/pki/both.pem");
+    set_variables(
+        2,
+        &[
+            ("ETCD_CIPHER_SUITES", suites),
+            ("ETCD_KEY_FILE", shared),
+            ("ETCD_PEER_KEY_FILE", shared),
+        ],
+    );
+    set_variables(3, &[("ETCD_CERT_FILE", both), ("ETCD_KEY_FILE", both)]);
+    operator::apply("--bootstrap", 0);
+    assert_members(&[1, 2, 3]);
+    assert!(run(2, &format!("grep BEGIN {shared}")).contains("RSA"));
+    for host in 1..=3 {
+        let log = run(
+            host,
+            "find /var/log/sudo-io -name 'std*' -exec zcat -f {} + 2>/dev/null | tr -cd '\\n -~'",
+        );
+        assert!(log.contains("-----BEGIN PUBLIC KEY") && !log.contains("PRIVATE KEY-----"));
+    }
+
+    println!("== a replacement in place keeps the keys");
+    let before = keys_on(3);
+    operator::apply("--replace h3", 0);
+    assert_eq!(keys_on(3), before);
+
+    println!("== an apply that is killed before the deletion is finished by the next");
+    run(2, "cp /etc/etcd/pki/key /etc/etcd/pki/.key.previous");
+    run(3, "sed -i /Generated/d /etc/etcd/pki/peer.key");
+    write(2, "/usr/local/sbin/rm", HOLDING_RM);
+    run(2, "chmod +x /usr/local/sbin/rm");
+    set_members(&[1]);
+    plan("", 0)
+        .mentions(&[&format!("{shared} is deleted last"), &format!("{both} is deleted last")]);
+    let killed = Run::start(&format!("apply -f {TOPOLOGY} --yes --lock none"));
+    wait_for("the deletion", || run(2, "ls /run").contains("holding").then_some(()));
+    drop(killed);
+    run(2, "/bin/rm /usr/local/sbin/rm /run/holding");
+    plan("--detailed-exitcode", 2).mentions(&[&format!("{shared} is deleted last")]);
+    operator::apply("", 0);
+    assert_eq!([2, 3].map(keys_on), ["", "/etc/etcd/pki/peer.key"]);
+    assert_no_changes();
+
+    println!("== the hosts can join again, and the keys that stay are named");
+    set_members(&[1, 2, 3]);
+    operator::apply("", 0);
+    write(2, "/usr/local/sbin/rm", &HOLDING_RM.replace("touch /run/holding", ""));
+    run(2, "chmod +x /usr/local/sbin/rm");
+    set_members(&[1]);
+    operator::apply("", 0).mentions(&["W0535", "its private keys in /etc/etcd/pki/peer.key"]);
+    assert_no_changes();
+}
+
+/// Lists the files with a private key on a host.
+fn keys_on(host: usize) -> String {
+    run(host, "grep -rl 'PRIVATE KEY' /etc/etcd | sort").trim().to_owned()
+}
+
+/// A lost member returns during a recovery, and its peer port accepts only members.
+pub(crate) fn lost_member_returns(_: &Layout) {
+    begin(&[&Program::all().pop().unwrap()]);
+    operator::set_variable("ETCD_PEER_CERT_ALLOWED_HOSTNAME", "member.etcdplan.invalid");
+    set_members(&[1, 2, 3]);
+    operator::apply("--bootstrap", 0);
+
+    println!("== the recovery stops after its first member serves");
+    [2, 3].into_iter().for_each(cut);
+    reboot(1);
+    set_members(&[1, 4, 5]);
+    let lost = "--lost h2 --lost h3";
+    etcdplan(&format!("recover -f {TOPOLOGY} {lost} -o lost.json"), 0);
+    let saved: Value =
+        serde_yaml::from_slice(&fs::read(desk().join("lost.json")).unwrap()).unwrap();
+    let steps = saved["steps"].as_sequence().unwrap();
+    let is_join = |step: &Value| serde_yaml::to_string(step).unwrap().contains("addLearner");
+    let until = steps.iter().position(is_join).unwrap() + 1;
+    etcdplan(
+        &format!("apply lost.json --yes --confirm-lost h2 --confirm-lost h3 --until {until}"),
+        0,
+    );
+
+    println!("== the host shows that the member is back");
+    power_on(2);
+    wait_for("the peer port", || run(2, "ss -ltn").contains(":2380").then_some(()));
+    operator::apply(lost, 3).mentions(&["h2 is not lost"]);
+
+    println!("== without the host, the open port counts as that member");
+    run(2, "rm /home/ops/.ssh/authorized_keys");
+    operator::apply(lost, 3).mentions(&["E0591", "h2=gone.json"]);
+    fs::write(desk().join("gone.json"), "null").unwrap();
+    operator::apply(&format!("{lost} --disk h2=gone.json"), 0);
+    assert_members(&[1, 4, 5]);
 }
 
 /// Empties all hosts, and writes the file for the first of these releases.

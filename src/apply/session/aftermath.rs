@@ -134,8 +134,13 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         done.extend(others);
 
         let (hosts, live) = (self.backend.hosts(), &self.progress.last_observation);
-        let work =
-            FinishedWork { plan: self.plan, done: &done, live, hosts: self.checked.hosts.as_ref() };
+        let work = FinishedWork {
+            plan: self.plan,
+            done: &done,
+            live,
+            hosts: self.checked.hosts.as_ref(),
+            deleted_keys: &self.history.deleted_keys,
+        };
         work.leftovers(|job| hosts.data_directory(job))
     }
 

@@ -119,7 +119,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             let missing = match self.backend.hosts().check_started(start).await {
                 Err(why) if why.is(Code::EtcdDidNotStart) => why,
                 Err(why) if why.severity == Severity::Warning => {
-                    self.history.unverified.push(why);
+                    self.history.warnings.push(why);
                     return Ok(());
                 }
                 checked => return checked,

@@ -1,5 +1,6 @@
 //! [`HostOperations`] through a real driver.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
@@ -10,6 +11,7 @@ use crate::cluster::observation::{LiveMember, Observation};
 use crate::drivers::{Machines, Script};
 use crate::evidence::disks::DiskInspections;
 use crate::evidence::hosts::{self, ApiReadiness, ApiServer};
+use crate::evidence::key_deletion::KeyDeletion;
 use crate::evidence::lost_members::{HostWait, OldHost};
 use crate::evidence::originals::{HostSettings, StartOriginals};
 use crate::evidence::process::ProcessIds;
@@ -82,6 +84,14 @@ impl HostOperations for Machines {
 
     async fn provide(&self, provision: &Provision) -> Result<Provided, Finding> {
         Box::pin(self.provide(provision)).await
+    }
+
+    async fn delete_keys(
+        &self,
+        deletion: &KeyDeletion,
+        live: &Observation,
+    ) -> Result<BTreeMap<String, String>, Finding> {
+        Box::pin(self.delete_keys(deletion, live)).await
     }
 
     async fn read_for_reboots(&self, plan: &Plan) -> PlanFacts {

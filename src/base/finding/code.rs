@@ -441,6 +441,7 @@ codes! {
         "W0528" JoinMayMissUpgrade: Other,
         "W0529" InstalledVersionDiffers: Other,
         "W0530" FileNotLoaded: Other,
+        "W0535" KeysNotDeleted: Other,
         "W0542" NewMemberUrlTaken: Other,
         "W0545" ClusterIsRenamed: Data,
         "W0550" HostKeyNotChecked: Other,

@@ -1,14 +1,22 @@
-//! Generates the members' private keys on their hosts. Only public keys come back, so sudo's I/O log gets no secret.
+//! Generates the members' private keys on their hosts, and deletes them there.
 //!
-//! A new key waits for its certificate in a variable of the host's root shell, so an interrupted run leaves no key behind.
+//! Only public keys come back, so sudo's I/O log gets no secret. A new key waits for its certificate in a variable of the
+//! host's root shell, so an interrupted run leaves no key behind.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::base::finding::{Code, Finding};
 use crate::base::text::sha256;
+use crate::cluster::observation::Observation;
+use crate::cluster::op::DataLocation;
+use crate::drivers::read_for_plan::is_this_machine;
+use crate::drivers::script::for_provision;
 use crate::drivers::ssh::SshDriver;
+use crate::drivers::ssh::probe::{ProbeTarget, ProbedHost, read_installation};
 use crate::evidence::hosts::{CertifiedKey, NewCertificate, TlsWrite};
+use crate::evidence::key_deletion::KeyDeletion;
+use crate::plan::provisioning::InstallationQuery;
 
 /// The line before each key that etcdplan has generated. Readers of PEM skip it. The shell's `readable` and `delete_key`
 /// look for it.
@@ -56,6 +64,56 @@ impl SshDriver {
         }
         Ok(keys)
     }
+
+    /// Deletes the keys that are still unused and still etcdplan's. Returns the others, each with the reason.
+    pub(super) async fn delete_keys(
+        &self,
+        deletion: &KeyDeletion,
+        live: &Observation,
+    ) -> Result<BTreeMap<String, String>, Finding> {
+        let KeyDeletion { host, paths, .. } = deletion;
+        let users = Box::pin(self.other_users(deletion, live)).await?.into_iter();
+        let mut kept: BTreeMap<_, _> =
+            users.map(|(path, user)| (path, format!("{user} uses it"))).collect();
+        if let Some(own) = &self.topology.connect.key_file
+            && is_this_machine(host)
+        {
+            kept.insert(own.clone(), "it is `connect.keyFile`".to_owned());
+        }
+
+        let due = paths.iter().filter(|path| !kept.contains_key(*path));
+        let calls: Vec<_> = due.map(|path| vec!["delete_key".to_owned(), path.clone()]).collect();
+        let failed = Code::HostTaskFailed.error(format!("cannot delete files on `{host}`"));
+        let call =
+            self.client.start(host, &for_provision(&calls), SILENCE, "delete keys", failed).await?;
+        let foreign = call.lines().await?.into_iter();
+        kept.extend(foreign.map(|path| (path, "etcdplan did not generate it".to_owned())));
+        Ok(kept)
+    }
+
+    /// Returns the etcd that uses each key now. The departed member's supervisor counts too if it has another member's
+    /// data, or still runs a member of the cluster.
+    async fn other_users(
+        &self,
+        KeyDeletion { member_id, host, supervisor, paths, .. }: &KeyDeletion,
+        live: &Observation,
+    ) -> Result<BTreeMap<String, String>, Finding> {
+        let at = DataLocation { host: host.clone(), ..DataLocation::default() };
+        let target =
+            ProbeTarget { owners: vec![*member_id], ..ProbeTarget::at(at, supervisor.clone()) };
+        let found = Box::pin(ProbedHost::find(&self.client, target, None)).await;
+        let facts = found.map_err(|failure| failure.why)?.facts;
+
+        let has_left = facts.data.owner.is_none_or(|owner| owner.member == *member_id)
+            && (facts.process.is_none() || live.member(*member_id).is_none());
+        let query = InstallationQuery {
+            host: host.clone(),
+            supervisor: supervisor.clone().filter(|_| has_left),
+            files: paths.clone(),
+            ..InstallationQuery::default()
+        };
+        Ok(read_installation(&self.client, &query).await?.other_users)
+    }
 }
 
 /// Returns the script that puts a new key in a variable, and prints its public key.
@@ -64,4 +122,86 @@ fn generation(variable: &str, kind: &str) -> String {
         "{variable}=$(\n{FUNCTIONS}\nnew_key {kind}\n) &&\n\
          printf '%s\\n' \"${variable}\" | sed -n '/BEGIN PUBLIC KEY/,/END PUBLIC KEY/p'"
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+    use std::io::Write as _;
+    use std::path::Path;
+    use std::process::{Command, Stdio};
+
+    use super::*;
+    use crate::drivers::script::probe_functions;
+
+    /// Runs a script in a directory, and returns its output.
+    fn shell(folder: &Path, script: &str, input: &str) -> String {
+        let mut sh = Command::new("sh");
+        sh.args(["-c", script]).current_dir(folder).stdin(Stdio::piped()).stdout(Stdio::piped());
+        let mut sh = sh.spawn().unwrap();
+        sh.stdin.take().unwrap().write_all(input.as_bytes()).unwrap();
+        let done = sh.wait_with_output().unwrap();
+        assert!(done.status.success());
+        String::from_utf8(done.stdout).unwrap()
+    }
+
+    /// Returns a script with these calls, in which `~` stands for the directory.
+    fn calls(folder: &Path, lines: &[&str]) -> String {
+        let word = |word: &str| word.replace('~', folder.to_str().unwrap());
+        let words = |line: &&str| line.split(' ').map(word).collect();
+        format!("(\n{}\n)", for_provision(&lines.iter().map(words).collect::<Vec<_>>()))
+    }
+
+    #[test]
+    fn only_the_public_key_leaves_the_host() {
+        if !support::has_tool("openssl") || !support::has_tool("ssh-keygen") {
+            return;
+        }
+
+        let folder = tempfile::tempdir().unwrap();
+        let run = |script: &str, input: &str| shell(folder.path(), script, input);
+        let (size, digest, user) =
+            (GENERATED.len(), sha256(GENERATED.as_bytes()), run("id -u", ""));
+        let receive = format!("receive ~/key {size} {digest} 600 {}", user.trim());
+        let write = calls(folder.path(), &[&receive, "append_key ~/key KEY", "replace ~/key"]);
+        for host in ["openssl() { false; }", "command() { false; }"] {
+            for (kind, shown) in [("ecdsa", "prime256v1"), ("rsa", "2048 bit")] {
+                let script =
+                    format!("{host}\n{}\nunset -f command\n{write}", generation("KEY", kind));
+                assert_eq!(run(&script, GENERATED), run("openssl pkey -in key -pubout", ""));
+                assert!(run("openssl pkey -in key -noout -text", "").contains(shown));
+            }
+        }
+
+        let probed =
+            run(&format!("key=$PWD/key\n{}\nreadable \"$key\" as-root", probe_functions()), "");
+        assert_eq!(probed, "readable\ngenerated by etcdplan\n");
+    }
+
+    #[test]
+    fn only_a_generated_key_is_deleted_with_its_previous_copy() {
+        let folder = tempfile::tempdir().unwrap();
+        let files = [
+            ("ours", GENERATED),
+            (".ours.previous", "old"),
+            ("theirs", "key"),
+            ("real", GENERATED),
+        ];
+        for (name, text) in files {
+            fs::write(folder.path().join(name), text).unwrap();
+        }
+        shell(folder.path(), "ln -s real link", "");
+
+        let script = calls(
+            folder.path(),
+            &["delete_key ~/ours", "delete_key ~/theirs", "delete_key ~/link"],
+        );
+        for _ in 0..2 {
+            assert_eq!(
+                shell(folder.path(), &script, ""),
+                format!("{}/theirs\n", folder.path().display())
+            );
+            assert_eq!(shell(folder.path(), "ls -A", ""), "link\ntheirs\n");
+        }
+    }
 }

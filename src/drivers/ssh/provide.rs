@@ -1,6 +1,7 @@
 //! Puts an account, binaries, TLS files and a unit on a host, in one script. Every file travels on that script's input,
 //! except for private keys, which `member_keys.rs` generates on the host.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,15 +9,16 @@ use serde_json::json;
 
 use crate::base::amount::{day, now, seconds};
 use crate::base::finding::{Code, Finding};
+use crate::cluster::observation::Observation;
 use crate::drivers::script::for_provision;
 use crate::drivers::ssh::member_keys::{GENERATED, NewKey};
 use crate::drivers::ssh::script_runner::log_sent;
 use crate::drivers::ssh::{SshDriver, peer_programs, probe};
 use crate::drivers::{HostDriver, Machines};
 use crate::evidence::hosts::{
-    Certificate, Clocks, NewCertificate, ReasonToIssue, TlsContent, TlsRecord,
-    TlsWrite,
+    Certificate, Clocks, NewCertificate, ReasonToIssue, TlsContent, TlsRecord, TlsWrite,
 };
+use crate::evidence::key_deletion::KeyDeletion;
 use crate::plan::provisioning::{
     Account, Binaries, BinarySource, InstallationAnswer, InstallationQuery, PROGRAMS, Provided,
     Provision,
@@ -74,6 +76,17 @@ impl Machines {
         let provided = self.ssh()?.provide(provision).await;
         self.forget_answers();
         provided
+    }
+
+    pub(crate) async fn delete_keys(
+        &self,
+        deletion: &KeyDeletion,
+        live: &Observation,
+    ) -> Result<BTreeMap<String, String>, Finding> {
+        self.forget_answers();
+        let kept = self.ssh()?.delete_keys(deletion, live).await;
+        self.forget_answers();
+        kept
     }
 
     fn ssh(&self) -> Result<&SshDriver, Finding> {

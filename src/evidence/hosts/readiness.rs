@@ -102,6 +102,9 @@ pub(crate) struct HostReadiness {
     /// Whether each certificate matches its private key. Pairs that could not be checked are left out.
     #[serde(skip_serializing_if = "is_default")]
     pub key_pairs: Vec<CheckedKeyPair>,
+    /// The keys among those files that etcdplan has generated, and that no other etcd on the host names.
+    #[serde(skip_serializing_if = "is_default")]
+    pub generated_keys: BTreeSet<String>,
     /// The sockets on the ports that etcd listens on.
     pub listeners: Vec<ListeningSocket>,
     /// The result of connecting to the `host:port` of each other member.

@@ -8,11 +8,11 @@ use etcdplan::internal::{
     ApiReadiness, ApiServer, BootId, ClusterId, Disk, DiskInspections, DiskState, EtcdStarter,
     Finding, Flaw, Health, Hint, HintFlag, HintMembers, HintPremise, HintTask, Hook, HookCall,
     HostOperations, HostReport, HostSettings, HostWait, InspectedData, Inspection,
-    InstallationAnswer, InstallationQuery, Job, JobKind, ListedMember, Log, MemberSites, Name,
-    Observation, OldData, OldHost, OnCopy, Op, Origin, Plan, PlanFacts, PlanPurpose, ProbeScope,
-    ProcessIds, Provided, Provision, Recording, RemainingEtcd, Say, Script, SettingsBase, Size,
-    StartOriginals, StoredState, Text, Topology, UnstartedRestore, Urls, V2Keys,
-    check_before_start, check_owner, needs_own_data, old_host,
+    InstallationAnswer, InstallationQuery, Job, JobKind, KeyDeletion, ListedMember, Log,
+    MemberSites, Name, Observation, OldData, OldHost, OnCopy, Op, Origin, Plan, PlanFacts,
+    PlanPurpose, ProbeScope, ProcessIds, Provided, Provision, Recording, RemainingEtcd, Say,
+    Script, SettingsBase, Size, StartOriginals, StoredState, Text, Topology, UnstartedRestore,
+    Urls, V2Keys, check_before_start, check_owner, needs_own_data, old_host,
 };
 
 use crate::laws::{Effect, warns_of_lost_writes};
@@ -680,6 +680,14 @@ impl HostOperations for Machines {
         self.write_records(provision, true)?;
         self.0.sleep(SECOND / 2).await;
         Ok(provided)
+    }
+
+    async fn delete_keys(
+        &self,
+        deletion: &KeyDeletion,
+        _: &Observation,
+    ) -> Result<BTreeMap<String, String>, Finding> {
+        unreachable!("no simulated host reports a generated key: {deletion:?}")
     }
 
     async fn old_data(&self, wipe: &Job) -> OldData {

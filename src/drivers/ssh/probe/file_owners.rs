@@ -1,6 +1,6 @@
 //! Reads what `install` and `tls` need to know about a host: its etcd, its unit, and who else owns or uses each file.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::finding::Finding;
 use crate::drivers::ssh::probe::installation::Installation;
@@ -9,6 +9,7 @@ use crate::drivers::ssh::probe::session::{ProbeAnswer, ProbeSession, question};
 use crate::drivers::ssh::probe::text;
 use crate::drivers::ssh::script_runner::SshClient;
 use crate::etcd_config;
+use crate::evidence::hosts::HostFacts;
 use crate::plan::provisioning::{InstallationAnswer, InstallationQuery};
 use crate::plan::start_settings::{files, names_a_file};
 
@@ -77,6 +78,20 @@ fn architecture(machine: &str) -> &str {
 }
 
 impl HostInventory<'_> {
+    /// Returns those of a member's files that no other etcd on the host names.
+    pub(super) fn unshared<'p>(
+        &self,
+        paths: impl Iterator<Item = &'p String>,
+        facts: &HostFacts,
+    ) -> BTreeSet<String> {
+        let used = self.files_of_others(&InstallationQuery {
+            supervisor: facts.supervisor.name().map(str::to_owned),
+            pid: facts.process.as_ref().map(|process| process.pid),
+            ..InstallationQuery::default()
+        });
+        paths.filter(|path| !used.contains_key(*path)).cloned().collect()
+    }
+
     /// Returns the binaries and TLS files of every other etcd on the host, running or stopped, each with its user.
     fn files_of_others(&self, query: &InstallationQuery) -> BTreeMap<String, String> {
         let is_own =

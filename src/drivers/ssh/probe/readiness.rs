@@ -152,14 +152,6 @@ impl HostInventory<'_> {
             self.session.recall_as_account(questions, ReadinessQuestion::must_be_fresh).await?;
         let answer = |topic| answers.to(&topic);
 
-        let compared = pairs.into_iter().filter_map(|(certificate, key)| {
-            let matches = key_pair::matches(
-                answer(ReadinessQuestion::File(certificate.clone())),
-                answer(PublicKey(key.clone())),
-            )?;
-            Some(CheckedKeyPair { certificate, key, matches })
-        });
-
         if reads_crashes {
             facts.crash_history =
                 crashes::history(facts, |it| answer(ReadinessQuestion::Crashes(it)));
@@ -172,6 +164,10 @@ impl HostInventory<'_> {
             own.add_consumer_answer(facts, answer(Validation));
         }
 
+        let is_generated = |path: &&String| {
+            answer(ReadinessQuestion::File((*path).clone())).get("generated").is_some()
+        };
+        let generated_keys = self.unshared(paths.keys().filter(is_generated), facts);
         let (account, space) = (answer(Account), answer(Space));
         let version = answer(ReadinessQuestion::Version);
         let tried_image = facts.supervisor.container().and(values.get(&SettingName::IMAGE));
@@ -207,7 +203,8 @@ impl HostInventory<'_> {
             selinux: selinux::parse(answer(ReadinessQuestion::Selinux)),
             changed_files: self.changed_files(facts, answer(ReadinessQuestion::ChangedFiles)),
             loaded_cas: BTreeMap::new(),
-            key_pairs: compared.collect(),
+            key_pairs: checked_pairs(pairs, answer),
+            generated_keys,
             files: paths
                 .into_keys()
                 .filter_map(|path| {
@@ -348,6 +345,21 @@ fn questions(
         (ReadinessQuestion::Architecture, Some("architecture".to_owned())),
         (ReadinessQuestion::NextBoot, Some(boot::next_boot(facts, tests == HostTests::All))),
     ])
+}
+
+/// Compares each certificate with its key.
+fn checked_pairs<'a>(
+    pairs: BTreeSet<(String, String)>,
+    answer: impl Fn(ReadinessQuestion) -> &'a ProbeAnswer,
+) -> Vec<CheckedKeyPair> {
+    let compared = pairs.into_iter().filter_map(|(certificate, key)| {
+        let matches = key_pair::matches(
+            answer(ReadinessQuestion::File(certificate.clone())),
+            answer(ReadinessQuestion::PublicKey(key.clone())),
+        )?;
+        Some(CheckedKeyPair { certificate, key, matches })
+    });
+    compared.collect()
 }
 
 /// Adds up the sizes that `du` has printed under this name.

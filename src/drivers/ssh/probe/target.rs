@@ -89,7 +89,7 @@ impl ProbeTarget {
         target
     }
 
-    fn at(
+    pub(in crate::drivers::ssh) fn at(
         DataLocation { host, data_dir, wal_dir }: DataLocation,
         supervisor: Option<String>,
     ) -> Self {
