@@ -53,6 +53,7 @@ pub(crate) use setting_syntax::{SettingLocation, SettingSyntax};
 pub(crate) use systemd::hardening::{SystemdCredential, UnitHardening};
 pub(crate) use systemd::manager::SystemdManager;
 pub(crate) use systemd::service::SystemdService;
+pub(crate) use text::quoting::unit_word;
 
 /// The maximum number of edits to write one setting. Each edit removes at most one definition of the setting.
 const MAX_STEPS: usize = 16;

@@ -14,6 +14,7 @@ mod log_patterns;
 mod main_cause;
 mod membership;
 mod next_start;
+mod open_peer_port;
 mod peer_urls;
 mod place;
 mod projected_cluster;
@@ -183,6 +184,7 @@ impl HostEvidence {
 
         let is_calm = incidents.is_empty() && !risks.iter().any(super::needs_action);
         risks.extend(outage.differences(is_calm));
+        risks.extend(outage.open_peer_ports().filter(|_| incidents.is_empty()));
         risks.extend(outage.missing_programs());
         HostVerdict { incidents, has_a_cause, explained, risks }
     }

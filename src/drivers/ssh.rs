@@ -1,6 +1,7 @@
 //! The `ssh` driver: it probes each host, and sends scripts that only guard and act.
 
 mod api_server;
+mod client_port;
 mod dialer;
 mod etcd_access;
 mod host_program;

@@ -298,6 +298,7 @@ fn without_tls(endpoint: &Url) -> Finding {
     Code::ServerLacksTls
         .error(format!("`{endpoint}` does not speak https"))
         .help(format!("if it serves plain http, write `{http}`; else check for a proxy in between"))
+        .help("if the member is yet to get this URL, name its present one in `connect.endpoints`")
 }
 
 pub(super) fn not_etcd(endpoint: &Url) -> Finding {

@@ -80,6 +80,19 @@ impl MemberSettings {
         self.values.contains_key(&SettingName::CONFIG_FILE)
     }
 
+    /// Whether etcd accepts only peers whose certificates have certain names.
+    pub(crate) fn restricts_peer_names(&self) -> bool {
+        ["ETCD_PEER_CERT_ALLOWED_CN", "ETCD_PEER_CERT_ALLOWED_HOSTNAME"]
+            .iter()
+            .any(|name| self.get(name).is_some())
+    }
+
+    /// Whether etcd obeys a restriction of names that etcdplan writes. In a configuration file, that is a list, which
+    /// 3.5.14 rejects and older releases ignore.
+    pub(crate) fn can_restrict_names(&self) -> bool {
+        !(self.uses_config_file() && self.is_older_than(5, 15))
+    }
+
     /// Returns the value that etcd uses, or `None` if the setting is absent, empty, or unsupported by its version.
     fn get(&self, name: &str) -> Option<&str> {
         let (key, value) = self.values.get_key_value(name)?;

@@ -8,6 +8,7 @@ mod boot;
 mod certificate;
 mod changed_files;
 mod changes;
+pub(crate) mod client_ports;
 mod clocks;
 mod container;
 mod crashes;

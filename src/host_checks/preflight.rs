@@ -6,6 +6,7 @@
 
 mod access;
 mod bystanders;
+mod client_ports;
 pub(crate) mod compare_discarded_data;
 mod control_plane;
 pub(crate) mod emptiness;
@@ -16,6 +17,7 @@ mod join_over_old_data;
 pub(crate) mod lost_data;
 mod moves;
 mod new_hosts;
+pub(super) mod open_peer_port;
 mod peers;
 pub(crate) mod reboots;
 mod restore;
@@ -168,6 +170,7 @@ fn review_steps(
     };
     review.findings.extend(reverts::check_hosts(plan, hosts));
     review.findings.extend(unlisted_listeners::check_hosts(plan, hosts));
+    review.findings.extend(client_ports::check_hosts(plan, hosts));
     review.findings.extend(reviewer.of_stops());
     review.findings.extend(reviewer.of_side_effects());
     review.findings.extend(reviewer.of_other_etcds());
@@ -500,6 +503,9 @@ impl PreflightChecker<'_> {
         }
         findings.extend(weaker_tls::on_hosts(plan, hosts, job, &values));
         findings.extend(start_obstacles::peers_accept(&start, &self.peers_at(job)));
+        if wanted.of_new_cluster.is_some() {
+            findings.extend(open_peer_port::check(&start));
+        }
         if let Some(model) = &model {
             findings.extend(start_obstacles::unlike_its_peer(&start, model));
         }

@@ -14,7 +14,7 @@ use crate::evidence::hosts::{
     HostFacts, HostSection, MemberSite, PlannedInstall, SupervisingUnit, Supervisor, TlsWrite,
 };
 use crate::host_checks::tls_files::runs_member;
-use crate::host_checks::unit_for_new_host::{self, OUR_PROGRAM, OUR_USER};
+use crate::host_checks::unit_for_new_host::{self, Directories, OUR_PROGRAM, OUR_USER};
 use crate::plan::Plan;
 use crate::plan::job::Job;
 use crate::plan::provisioning::{
@@ -62,9 +62,9 @@ enum Occasion {
 struct SoftwareNeed<'a> {
     version: Option<Version>,
     /// The peer whose unit a host without one gets.
-    model: Option<(InstallationQuery, &'a SupervisingUnit)>,
-    /// Whether the file names the member's data directory.
-    has_own_data_dir: bool,
+    model: Option<(InstallationQuery, &'a SupervisingUnit, Directories)>,
+    /// The directories that the file names for the member.
+    named: Directories,
     /// The peers that have this version.
     suppliers: Vec<InstallationQuery>,
 }
@@ -145,7 +145,10 @@ pub(crate) fn needs<'a>(plan: &'a Plan, hosts: &'a HostSection) -> Vec<Need<'a>>
             Some(SoftwareNeed {
                 version,
                 model,
-                has_own_data_dir: entry.host.data_dir.is_some(),
+                named: Directories {
+                    data: entry.host.data_dir.clone(),
+                    wal: entry.host.wal_dir.clone(),
+                },
                 suppliers: suppliers.filter(|it| it.program.is_some()).collect(),
             })
         };
@@ -161,9 +164,10 @@ pub(crate) fn needs<'a>(plan: &'a Plan, hosts: &'a HostSection) -> Vec<Need<'a>>
             let model = SettingsSource::choose(entry, &plan.topology, &plan.base, &hosts.sites);
             let model = model.filter(|_| facts.supervisor == Supervisor::Unknown);
             let model = model.and_then(|it| {
-                Some((InstallationQuery::of(it.host, it.facts), it.facts.supervisor.plain_unit()?))
+                let unit = it.facts.supervisor.plain_unit()?;
+                Some((InstallationQuery::of(it.host, it.facts), unit, directories(it.facts)))
             });
-            let like = model.as_ref().map_or_default(|(query, _)| query.clone());
+            let like = model.as_ref().map_or_default(|(query, ..)| query.clone());
             let named = entry
                 .host
                 .unit
@@ -240,7 +244,7 @@ impl Need<'_> {
         let of_peers = self
             .software
             .iter()
-            .flat_map(|it| it.suppliers.iter().chain(it.model.as_ref().map(|(query, _)| query)));
+            .flat_map(|it| it.suppliers.iter().chain(it.model.as_ref().map(|(query, ..)| query)));
         [&self.target].into_iter().chain(of_peers)
     }
 
@@ -380,15 +384,17 @@ impl Need<'_> {
         let own = self.facts.supervisor.plain_unit();
         let (text, user, mut groups) = match (own, &need.model) {
             (Some(own), _) => (found.unit_text.clone(), own.user.as_str(), found.groups.clone()),
-            (None, Some((query, unit))) => {
+            (None, Some((query, unit, of_peer))) => {
                 let peer = answer(answers, query)?;
                 let text = unit_for_new_host::without_settings(
                     &peer.unit_text,
                     query.program.as_deref().unwrap_or(OUR_PROGRAM),
                 );
+                let text =
+                    unit_for_new_host::with_directories(&text, of_peer, &directories(self.facts));
                 (text, unit.user.as_str(), peer.groups.clone())
             }
-            (None, None) => (unit_for_new_host::ours(need.has_own_data_dir), OUR_USER, Vec::new()),
+            (None, None) => (unit_for_new_host::ours(&need.named), OUR_USER, Vec::new()),
         };
         if own.is_none() && !found.unit_text.is_empty() {
             return Err(Code::FileIsNotOurs
@@ -431,6 +437,10 @@ impl Need<'_> {
         provision.unit = own.is_none().then_some(UnitFile { name, text });
         Ok(())
     }
+}
+
+fn directories(facts: &HostFacts) -> Directories {
+    Directories { data: Some(facts.data.path.clone()), wal: facts.data.wal_dir.clone() }
 }
 
 /// Returns the user that reads a member's keys. On the host, only a container's numeric user means the same.

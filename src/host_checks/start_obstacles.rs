@@ -120,6 +120,7 @@ const INSTALLATION: &[StartCheck] = &[
     (FailureCause::Settings, secrets::stay_private),
     (FailureCause::Settings, data::directory_matches_settings),
     (FailureCause::Mount, disks::survive_a_boot),
+    (FailureCause::Mount, disks::are_awaited),
     (FailureCause::Mount, disks::can_create_wal),
     (FailureCause::UnwritableDisk, disks::take_writes),
     (FailureCause::DamagedData, data::is_readable),

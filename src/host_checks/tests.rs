@@ -1,5 +1,6 @@
 //! Tests of the host checks, on a cluster of three with a bare fourth host.
 
+mod client_port;
 mod container;
 mod control_plane;
 mod departed_keys;
@@ -12,6 +13,7 @@ mod leftover_override;
 mod listener;
 mod lost_host;
 mod moves;
+mod new_cluster;
 mod new_host;
 mod obstacles;
 mod readiness;

@@ -1,6 +1,10 @@
 //! The systemd unit that a new host gets: its peers' without their settings, or ours.
 
-/// The unit of a cluster's first hosts.
+use std::path::Path;
+
+use crate::etcd_config::unit_word;
+
+/// The unit of a cluster's first hosts. `ProtectSystem=strict` would have to be edited for every new data directory.
 const OURS: &str = "\
 [Unit]
 Description=etcd
@@ -16,6 +20,19 @@ ExecStart=/usr/local/bin/etcd
 Restart=on-failure
 RestartSec=5
 LimitNOFILE=65536
+NoNewPrivileges=yes
+CapabilityBoundingSet=CAP_NET_BIND_SERVICE
+ProtectSystem=full
+ProtectHome=read-only
+PrivateTmp=yes
+PrivateDevices=yes
+ProtectKernelTunables=yes
+ProtectKernelModules=yes
+ProtectControlGroups=yes
+RestrictNamespaces=yes
+RestrictRealtime=yes
+RestrictSUIDSGID=yes
+LockPersonality=yes
 
 [Install]
 WantedBy=multi-user.target
@@ -25,10 +42,72 @@ WantedBy=multi-user.target
 pub(super) const OUR_PROGRAM: &str = "/usr/local/bin/etcd";
 pub(super) const OUR_USER: &str = "etcd";
 
+const OUR_DATA_DIR: &str = "/var/lib/etcd";
+
+/// The directories that [`OURS`] makes read-only, and those that it replaces with private ones.
+const READ_ONLY: [&str; 5] = ["/usr", "/boot", "/etc", "/home", "/root"];
+const PRIVATE: [&str; 2] = ["/tmp", "/var/tmp"];
+
+/// Where a member keeps its data and its WAL. `None` stands for the default.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Directories {
+    pub data: Option<String>,
+    pub wal: Option<String>,
+}
+
+impl Directories {
+    /// Returns the line that makes a unit wait for the disks. Otherwise etcd may start on an empty mount point.
+    fn mounts(&self) -> String {
+        let paths: Vec<_> =
+            [self.data()].into_iter().chain(self.wal.as_deref()).map(unit_word).collect();
+        format!("RequiresMountsFor={}\n", paths.join(" "))
+    }
+
+    /// Returns the lines that exempt these directories from our hardening. etcd creates a WAL directory by renaming its
+    /// sibling, so it needs the parent.
+    fn exemptions(&self) -> Vec<String> {
+        let of_wal = self.wal.as_deref().and_then(|wal| Path::new(wal).parent()?.to_str());
+        let exemption = |path: &str| {
+            let is_in = |folders: &[&str]| folders.iter().any(|it| Path::new(path).starts_with(it));
+            let directive = if is_in(&PRIVATE) {
+                "BindPaths"
+            } else {
+                is_in(&READ_ONLY).then_some("ReadWritePaths")?
+            };
+            Some(format!("{directive}={}\n", unit_word(&format!("-{path}"))))
+        };
+        [self.data()].into_iter().chain(of_wal).filter_map(exemption).collect()
+    }
+
+    fn data(&self) -> &str {
+        self.data.as_deref().unwrap_or(OUR_DATA_DIR)
+    }
+
+    fn add_to(&self, unit: &str) -> String {
+        unit.replacen("[Unit]\n", &format!("[Unit]\n{}", self.mounts()), 1).replacen(
+            "[Service]\n",
+            &format!("[Service]\n{}", self.exemptions().concat()),
+            1,
+        )
+    }
+}
+
 /// Returns our unit. If the file names a data directory, the usual one may be another etcd's.
-pub(super) fn ours(has_own_data_dir: bool) -> String {
+pub(super) fn ours(own: &Directories) -> String {
     let lines = OURS.split_inclusive('\n');
-    lines.filter(|line| !(has_own_data_dir && line.contains("ETCD_DATA_DIR"))).collect()
+    let kept = lines.filter(|line| !(own.data.is_some() && line.contains("ETCD_DATA_DIR")));
+    own.add_to(&kept.collect::<String>())
+}
+
+/// Adapts the copy of a unit that waits for the directories of its `peer`, as ours does, to the member's `own`.
+pub(super) fn with_directories(unit: &str, peer: &Directories, own: &Directories) -> String {
+    let mut of_peer = peer.exemptions();
+    of_peer.push(peer.mounts());
+    if !unit.contains(&peer.mounts()) {
+        return unit.to_owned();
+    }
+    let kept = unit.split_inclusive('\n').filter(|line| of_peer.iter().all(|it| it != line));
+    own.add_to(&kept.collect::<String>())
 }
 
 /// Copies a peer's unit without that peer's identity and secrets. Of its variables, only Go's stay. The member gets its
@@ -144,6 +223,37 @@ mod tests {
         ] {
             assert_eq!(without_settings(peer, "/bin/etcd").trim_end(), copy);
         }
+    }
+
+    fn directories(data: &str, wal: Option<&str>) -> Directories {
+        Directories { data: Some(data.to_owned()), wal: wal.map(str::to_owned) }
+    }
+
+    #[test]
+    fn our_unit_waits_for_its_directories_and_may_write_to_them() {
+        let lines = |own: &Directories| {
+            ["RequiresMountsFor", "ReadWritePaths", "BindPaths"]
+                .map(|key| values(&ours(own), key).join(" "))
+        };
+        assert_eq!(lines(&Directories::default()), ["/var/lib/etcd", "", ""]);
+        assert_eq!(
+            lines(&directories("/data/50% a", Some("/wal/m1"))),
+            [r#""/data/50%% a" /wal/m1"#, "", ""]
+        );
+        assert_eq!(
+            lines(&directories("/home/etcd", Some("/var/tmp/etcd/wal"))),
+            ["/home/etcd /var/tmp/etcd/wal", "-/home/etcd", "-/var/tmp/etcd"]
+        );
+    }
+
+    #[test]
+    fn a_copy_of_our_unit_waits_for_its_own_directories() {
+        let (peer, own) = (directories("/home/m1", None), directories("/usr/m4", Some("/wal/m4")));
+        let copy = without_settings(&ours(&peer), OUR_PROGRAM);
+        assert_eq!(with_directories(&copy, &peer, &own), ours(&own));
+
+        let other = "[Unit]\nRequiresMountsFor=/home\n[Service]\n";
+        assert_eq!(with_directories(other, &peer, &own), other);
     }
 
     #[test]

@@ -16,6 +16,7 @@ use crate::evidence::originals::{ManagedSettings, StartOriginals};
 use crate::evidence::restored_data::RestoreMarker;
 use crate::plan::host_names::with_addresses;
 use crate::plan::purpose::PlanPurpose;
+use crate::plan::start_settings::NewCluster;
 use crate::plan::{Plan, Step};
 use crate::topology::{MemberSpec, SettingsPolicy, Topology};
 
@@ -50,6 +51,8 @@ pub struct Job {
     /// The cluster's id. `None`: the job was built without a cluster, as by `Job::start` and `Job::at_home`. The
     /// members of a sandbox start together that way.
     pub cluster: Option<ClusterId>,
+    /// Set if the member is one of the first of a new cluster, and may get the defaults of one.
+    pub new_cluster: Option<NewCluster>,
     /// Whether the cluster was last seen without a quorum.
     pub is_in_outage: bool,
     /// A release of the latest minor version with which the job may start etcd. `None`: there is no such limit.
@@ -131,6 +134,10 @@ impl Job {
             members: listed_members(plan, live),
             cluster: Some(live.cluster_id),
             kind: JobKind::of_step(plan, step),
+            new_cluster: plan.requires().new_cluster_defaults.map(|scope| NewCluster {
+                scope,
+                issues_certificates: plan.provisions_new_hosts(),
+            }),
             is_in_outage: !live.serves(),
             version_limit: plan.version_limit(step),
             approval: Approval::default(),
@@ -225,6 +232,7 @@ impl Job {
             members: Vec::new(),
             cluster: None,
             kind: JobKind::Change,
+            new_cluster: None,
             is_in_outage: false,
             version_limit: None,
             approval: Approval::default(),

@@ -41,6 +41,9 @@ pub(crate) struct Requirements {
     /// The first step starts a new cluster, and only if all hosts are still empty.
     #[serde(skip_serializing_if = "json::is_default")]
     pub(crate) bootstrap: bool,
+    /// The members get the defaults of a new cluster: auto-compaction, and with `tls`, ports that demand certificates.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) new_cluster_defaults: Option<DefaultsScope>,
     /// `apply` must write exactly the settings listed in `hosts`, because the plan was made by comparing the hosts with
     /// the file.
     #[serde(skip_serializing_if = "json::is_default")]
@@ -112,6 +115,17 @@ pub(crate) struct Requirements {
     /// After the last step, these private keys are deleted on the hosts that members have left.
     #[serde(skip_serializing_if = "json::is_default")]
     pub(crate) delete_keys: Vec<KeyDeletion>,
+}
+
+/// On which hosts the defaults of a new cluster apply.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub(crate) enum DefaultsScope {
+    /// Whatever the hosts had before: in a bootstrap, or in a copy of another cluster.
+    AnyHosts,
+    /// Only if no host has a member's settings. Otherwise a restore continues their cluster, whose clients must still get
+    /// in.
+    BareHosts,
 }
 
 /// How the hosts are rebooted.

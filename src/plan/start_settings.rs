@@ -1,11 +1,12 @@
 //! The settings that a member will start with, and how they differ from those stored on its host.
 //!
 //! A value in the topology file has the highest precedence, followed by the host's own settings. A new member
-//! inherits the remaining settings from a peer.
+//! inherits the remaining settings from a peer, and the first members of a new cluster get defaults.
 
 mod inheritance;
 mod leftover_overrides;
 mod listeners;
+pub(crate) mod new_cluster_defaults;
 mod of_steps;
 mod renaming;
 pub(crate) mod resolution;
@@ -29,11 +30,13 @@ use crate::evidence::secret_values;
 use crate::evidence::settings_record::SettingsBase;
 use crate::plan::diff::pair::kept;
 use crate::plan::job::Job;
-use crate::topology::Topology;
+use crate::plan::requirements::DefaultsScope;
+use crate::topology::{MemberSpec, Topology};
 use std::collections::BTreeMap;
 
 pub(crate) use inheritance::SettingsSource;
 pub(crate) use listeners::{LISTENERS, urls};
+pub(crate) use new_cluster_defaults::NewCluster;
 pub(crate) use renaming::HostRenaming;
 pub(crate) use resolution::keeps_originals;
 
@@ -59,6 +62,8 @@ pub(crate) struct StartSettings {
     pub values: SettingValues,
     /// The settings that `host.env` sets.
     pub asked: BTreeSet<SettingName>,
+    /// The settings that the member gets because its cluster is new, or `None` if it is not.
+    pub of_new_cluster: Option<SettingValues>,
     /// The syntax in which the peer of a new member stores its settings. New settings use it too, if possible.
     peer_syntax: Option<SettingSyntax>,
 }
@@ -83,6 +88,9 @@ impl StartSettings {
         let facts = &leftover_overrides::reverted(facts, &leftovers);
 
         let model = if job.arrives() { model } else { None };
+        let is_bare = model.is_none() && !inheritance::is_configured(facts);
+        let new_cluster =
+            job.new_cluster.filter(|it| is_bare || it.scope == DefaultsScope::AnyHosts);
         let inherited = match model {
             Some(model) => {
                 let of_model = leftover_overrides::originals(job, model.facts);
@@ -92,7 +100,7 @@ impl StartSettings {
             }
             None => facts.defaults.clone(),
         };
-        values.extend(listeners::merged(job, facts, &inherited));
+        values.extend(listeners::merged(job, facts, &inherited, new_cluster.is_some()));
         let mut own = facts.settings().unwrap_or_default();
         own.extend(inherited.clone());
         for (key, value) in inherited.into_iter().chain(leftovers) {
@@ -100,8 +108,8 @@ impl StartSettings {
         }
 
         let asked = job.entry.iter().flat_map(variables).map(|(key, _)| key).collect();
-        let mut wanted =
-            Self { values, asked, peer_syntax: model.and_then(SettingsSource::syntax) };
+        let peer_syntax = model.and_then(SettingsSource::syntax);
+        let mut wanted = Self { values, asked, of_new_cluster: None, peer_syntax };
         if let Some(entry) = &job.entry {
             wanted.values.extend(tls_defaults::for_start(
                 entry,
@@ -109,6 +117,9 @@ impl StartSettings {
                 &wanted.effective(facts),
                 job.is_new(),
             ));
+            if let Some(new_cluster) = new_cluster {
+                wanted.add_defaults(new_cluster, entry, facts);
+            }
         }
         if facts.supervisor.mounts().is_some() {
             wanted.add_container_settings(job, facts);
@@ -121,7 +132,12 @@ impl StartSettings {
         let values = changes
             .iter()
             .map(|change| (change.key.clone(), change.to.clone().unwrap_or_default()));
-        Self { values: values.collect(), asked: BTreeSet::new(), peer_syntax: None }
+        Self {
+            values: values.collect(),
+            asked: BTreeSet::new(),
+            of_new_cluster: None,
+            peer_syntax: None,
+        }
     }
 
     /// All settings that etcd will start with: those of the host, overridden by these.
@@ -197,6 +213,12 @@ impl StartSettings {
             let usual = usual.unwrap_or(KUBEADM_STARTUP_FAILURES);
             self.values.insert(SettingName::STARTUP_FAILURES, usual.to_string());
         }
+    }
+
+    fn add_defaults(&mut self, cluster: NewCluster, entry: &MemberSpec, facts: &HostFacts) {
+        let defaults = cluster.defaults(entry, &self.effective(facts), facts);
+        self.values.extend(defaults.clone());
+        self.of_new_cluster = Some(defaults);
     }
 
     /// Extends the startup probe of a new member, and selects the image for a change of version.

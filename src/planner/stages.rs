@@ -116,7 +116,7 @@ impl Planner<'_> {
             }
             Situation::Bootstrap => {
                 cluster_identity::is_not_pinned(self.file)?;
-                bootstrap::propose(draft)?
+                bootstrap::propose(draft, self.file)?
             }
             Situation::Upkeep(asked) => {
                 divergence::choose_trusted_data(draft, &evidence.data, None)?;
@@ -219,9 +219,10 @@ impl Planner<'_> {
         interrupted_move::offer_to_continue(&mut draft.findings, recording);
     }
 
-    /// Records what `apply` must do besides the steps: remove failed joins, run hooks, and stop or start API servers.
+    /// Records what `apply` must do besides the steps, such as running hooks and removing failed joins.
     fn add_requirements(self, draft: &mut PlanDraft) {
         let Self { file, recording, .. } = self;
+        bootstrap::require_defaults(draft, &recording.evidence);
         failed_joins::require_removal(draft, file);
         required_hooks::add_to(draft, &file.hooks, &recording.evidence);
         required_hooks::require_install(draft, &recording.evidence);

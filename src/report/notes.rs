@@ -74,10 +74,11 @@ pub(super) fn unchecked(plan: &Plan) -> Option<String> {
 /// Returns the notes to show below the table of steps.
 pub(super) fn below_steps(plan: &Plan, reader: ReportAudience, depth: Depth) -> Vec<Text> {
     if plan.purpose() == PlanPurpose::Bootstrap {
-        return Vec::new();
+        return new_hosts::defaults(plan);
     }
 
     let mut lines = recorded_settings::notes(plan);
+    lines.extend(new_hosts::defaults(plan));
     lines.extend(new_hosts::note(plan));
     if !plan.confirm_lost.is_empty() {
         let names = plan.confirm_lost.iter().map(code).collect::<Vec<_>>().join(", ");

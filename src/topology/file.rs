@@ -6,6 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::base::finding::Finding;
+use crate::cluster::member::Name;
 use crate::topology::Topology;
 use crate::topology::uncompared_settings::{UncomparedSettings, UncomparedWith};
 
@@ -20,6 +21,8 @@ pub struct TopologyFile {
     pub warnings: Vec<Finding>,
     /// What this file did not compare before 0.8, if it is `etcdplan/v1`.
     pub uncompared_settings: Option<UncomparedSettings>,
+    /// The members whose `address` stands for an http URL beyond loopback.
+    pub implied_http: Vec<Name>,
 }
 
 /// The topology file from which a plan was made.

@@ -182,6 +182,7 @@ fn validated(
 ) -> Result<TopologyFile, Vec<Finding>> {
     validate::no_nul("", &values, &mut findings);
     legacy_keys::migrate(&mut values, &mut findings);
+    let implied_http = short_forms::implied_http(&values);
     short_forms::expand(&mut values, &mut findings);
     let version = api_version::take(&mut values);
     let uncompared_settings = uncompared_settings::of(&values, version, &findings);
@@ -193,7 +194,7 @@ fn validated(
     let list = in_order(findings.list);
     match topology {
         Some(topology) if is_valid => {
-            Ok(TopologyFile { source, topology, warnings: list, uncompared_settings })
+            Ok(TopologyFile { source, topology, warnings: list, uncompared_settings, implied_http })
         }
         _ => Err(list),
     }

@@ -7,6 +7,7 @@ use serde_json::{Map, Value, json};
 use crate::base::finding::Code;
 use crate::base::spelling::nearest;
 use crate::base::url::Url;
+use crate::cluster::member::Name;
 use crate::topology::findings::TopologyFindings;
 use crate::topology::yaml_positions::escaped;
 
@@ -39,6 +40,20 @@ pub(super) fn expand(file: &mut Value, out: &mut TopologyFindings) {
     if has_tls(file) {
         connect_as_adopted(file);
     }
+}
+
+/// Returns the members whose `address` stands for an http URL beyond loopback. Call it before [`expand`].
+pub(super) fn implied_http(file: &Value) -> Vec<Name> {
+    let name_if_implied = |member: &Value| {
+        let host = host_of_url(member.get("address")?.as_str()?)?;
+        let is_remote = !Url::observed(&format!("http://{host}:1")).is_loopback();
+        let is_used = URLS.iter().any(|(field, _)| member.get(field).is_none());
+        let name = member.get("name")?;
+        (is_remote && is_used)
+            .then(|| name.as_str().map_or_else(|| name.to_string(), str::to_owned).into())
+    };
+    let members = file.get("members").and_then(Value::as_array).filter(|_| !has_tls(file));
+    members.into_iter().flatten().filter_map(name_if_implied).collect()
 }
 
 /// Returns the scheme of the URLs that `address` stands for in this file.

@@ -3,7 +3,7 @@
 use etcdplan::internal::{
     Backup, ChangeRequest, ClusterId, Disk, DiskState, DriverKind, ListedMember, Observation, Plan,
     PlanRequest, PlanTask, Recording, SettingsPolicy, Source, Survey, Topology, Urls, check_disks,
-    json, make,
+    json, load, make,
 };
 
 use crate::recovery::same_as;
@@ -56,6 +56,31 @@ fn assert_is_saved(plan: &Plan) {
     let saved = json::write(plan);
     assert_eq!(Plan::from_json(&saved).as_ref(), Ok(plan));
     assert_eq!(plan.format_version, "3");
+}
+
+#[test]
+fn a_bootstrap_beyond_loopback_needs_tls_or_spelled_out_http() {
+    let peers = "peerURLs: ['http://10.0.0.1:2380']";
+    let both = format!("{peers}, clientURLs: ['http://10.0.0.1:2379']");
+    for (member, tls, is_refused) in [
+        ("address: 10.0.0.1", "", true),
+        ("address: db.example.com", "", true),
+        (format!("address: 10.0.0.1, {peers}").as_str(), "", true),
+        (format!("address: 10.0.0.1, {both}").as_str(), "", false),
+        (both.as_str(), "", false),
+        ("address: 127.0.0.2", "", false),
+        ("address: 10.0.0.1", "tls: {ca: ca.crt, caKey: ca.key}", false),
+    ] {
+        let text = format!(
+            "apiVersion: etcdplan/v2\ncluster: {{name: t}}\ndriver: {{kind: ssh}}\n{tls}\n\
+             members: [{{name: m1, {member}}}]"
+        );
+        let task = PlanTask::Change(ChangeRequest { bootstrap: true, ..ChangeRequest::default() });
+        let request = PlanRequest { task, ..PlanRequest::default() };
+        let plan = make(&load("t.yaml", text.as_bytes()).unwrap(), &Recording::default(), &request);
+        assert_eq!(plan.findings.iter().any(|it| it.code == "E0354"), is_refused, "{member} {tls}");
+        assert_eq!(json::write(&plan).contains("newClusterDefaults"), !is_refused);
+    }
 }
 
 #[test]

@@ -4,16 +4,21 @@ use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::fs;
 
-use etcdplan::internal::load;
+use etcdplan::internal::{HostEvidence, TopologyFile, load};
 use serde_json::{Value, json};
 
-use crate::shared::diagnosis::host_problems;
+use crate::shared::diagnosis::{host_findings, host_problems};
 
 fn recorded(name: &str) -> Value {
     serde_json::from_slice(&fs::read(format!("tests/fast/outages/{name}.json")).unwrap()).unwrap()
 }
 
 fn problems(recorded: &Value) -> String {
+    let (evidence, file) = with_file(recorded);
+    host_problems(&evidence, &file).iter().map(|problem| format!("{problem}\n")).collect()
+}
+
+fn with_file(recorded: &Value) -> (HostEvidence, TopologyFile) {
     let members = (1..=3).map(|n| {
         let url = |port| [format!("https://10.77.0.1{n}:{port}")];
         json!({ "name": format!("h{n}"), "peerURLs": url(2380), "clientURLs": url(2379) })
@@ -26,10 +31,7 @@ fn problems(recorded: &Value) -> String {
     });
     let topology = load("bed.yaml", file.to_string().as_bytes()).unwrap().topology;
     let evidence = serde_json::from_value(recorded["evidence"].clone()).unwrap();
-    host_problems(&evidence, &topology.into())
-        .iter()
-        .map(|problem| format!("{problem}\n"))
-        .collect()
+    (evidence, topology.into())
 }
 
 /// The evidence of one incident, with the host of a member as it was in another.
@@ -134,6 +136,41 @@ fn a_running_member_without_its_data_is_not_told_to_free_its_ports() {
     facts["data"]["state"] = "empty".into();
     let told = problems(&evidence);
     assert!(told.contains("`--replace h1`") && !told.contains("listens on port"), "{told}");
+}
+
+#[test]
+fn a_peer_port_is_open_unless_it_demands_a_name_or_has_its_own_ca() {
+    let told = |name: &str, value: Value| {
+        let mut evidence = recorded("debian.next-start");
+        let reports = evidence["evidence"]["reports"].as_array_mut().unwrap();
+        let mut facts = reports[0]["facts"].clone();
+        let settings = facts["process"]["settings"].as_object_mut().unwrap();
+        if value.is_null() {
+            settings.remove(name)
+        } else {
+            settings.insert(name.to_owned(), value)
+        };
+        facts["readiness"]["files"]["/peers.crt"] =
+            facts["readiness"]["files"]["/etc/etcd/ca.crt"].clone();
+        facts["readiness"]["files"]["/peers.crt"]["certificate"]["subject"] =
+            json!({ "name": "CN=peers" });
+        reports[0]["facts"] = facts;
+        for other in &mut reports[1..] {
+            other["facts"]["process"]["settings"]["ETCD_PEER_CERT_ALLOWED_CN"] = "etcd".into();
+        }
+        let (evidence, file) = with_file(&evidence);
+        let found = host_findings(&evidence, &file, None).into_iter().find(|it| it.code == "W0745");
+        found.map_or_default(|it| it.message.as_str().to_owned())
+    };
+    assert!(told("GOGC", json!("50")).ends_with("h1 accepts the certificates of clients"));
+    assert!(told("ETCD_PEER_TRUSTED_CA_FILE", Value::Null).ends_with("without a certificate"));
+    assert!(
+        told("ETCD_LISTEN_PEER_URLS", json!("http://10.77.0.11:2380"))
+            .ends_with("without a certificate")
+    );
+    assert_eq!(told("ETCD_PEER_CERT_ALLOWED_CN", json!("etcd")), "");
+    assert_eq!(told("ETCD_PEER_CERT_ALLOWED_HOSTNAME", json!("member.etcdplan.invalid")), "");
+    assert_eq!(told("ETCD_PEER_TRUSTED_CA_FILE", json!("/peers.crt")), "");
 }
 
 #[test]

@@ -230,25 +230,29 @@ pub(crate) fn from_http(_: &Layout) {
     begin(&[&Program::release("3.6.")]);
     let tls = operator::topology()["tls"].clone();
     edit(|topology| drop(topology.as_mapping_mut().unwrap().remove("tls")));
+    let spell_out_http = || {
+        for host in 1..=3 {
+            operator::edit_member(host, |member| {
+                for (field, port) in [("peerURLs", 2380), ("clientURLs", 2379)] {
+                    member[field] = vec![format!("http://{}:{port}", address(host))].into();
+                }
+            });
+        }
+    };
     set_members(&[1, 2, 3]);
+    operator::apply("--bootstrap", 3).mentions(&["E0354"]);
+    spell_out_http();
     operator::apply("--bootstrap", 0);
     cluster::use_https(false);
     assert_members(&[1, 2, 3]);
 
     println!("== the jump to https is refused");
     edit(|topology| topology["tls"] = tls);
+    set_members(&[1, 2, 3]);
     operator::apply("", 3).mentions(&["E0361"]);
 
     println!("== the members get certificates, and serve https beside http");
-    let set_urls = |field: &str, scheme: &str, port: u16| {
-        for host in 1..=3 {
-            operator::edit_member(host, |member| {
-                member[field] = vec![format!("{scheme}://{}:{port}", address(host))].into();
-            });
-        }
-    };
-    set_urls("peerURLs", "http", 2380);
-    set_urls("clientURLs", "http", 2379);
+    spell_out_http();
     operator::apply("", 0);
     assert_members(&[1, 2, 3]);
     cluster::use_https(true);

@@ -148,11 +148,16 @@ impl SshGateway {
             if urls.len() > 1 && !self.is_tunnelled {
                 root.check_is_on(&host).await?;
             }
-            let etcd = member_at(&CredentialProbe::new(&root, &host), &all).await?;
+            let probe = CredentialProbe::new(&root, &host);
+            let etcd = match member_at(&probe, &all).await? {
+                Some(etcd) => Some(etcd),
+                None => member_elsewhere(&probe, &host, topology, &all).await?,
+            };
             Ok::<_, Finding>((root, host, etcd))
         };
 
-        let (mut spare, mut failures, mut has_member) = (Vec::new(), Vec::new(), false);
+        let (mut spare, mut failures, mut members) = (Vec::new(), Vec::new(), Vec::new());
+        let settings = &mut settings.clone();
         let mut left = urls.as_slice();
         while !left.is_empty() {
             // A bare host suggests a new cluster, so the others are then searched together.
@@ -161,7 +166,8 @@ impl SshGateway {
             for found in join_all(next.iter().map(|url| Box::pin(search(url)))).await {
                 match found {
                     Ok((root, host, Some(etcd))) => {
-                        has_member = true;
+                        self.add_present_urls(settings, &host, &etcd.client_urls(), &all);
+                        members.push(etcd.client_urls());
                         match Box::pin(self.with_credentials(&root, &host, &etcd, settings)).await {
                             Ok(cluster) => return Ok(cluster),
                             Err(why) => failures.push(why),
@@ -177,17 +183,7 @@ impl SshGateway {
         }
 
         for (root, host) in &spare {
-            let entries = topology.members.iter().filter(|entry| entry.address() == host);
-            let installed =
-                CredentialProbe::new(root, host).installed(false).await.unwrap_or_default();
-            let planned = entries.map(|entry| {
-                let mut values = variables(entry);
-                values.extend(tls_defaults::for_sides_without_tls(entry, &SettingValues::new()));
-                EtcdOnHost::planned(values)
-            });
-            for etcd in
-                planned.chain(installed).chain([EtcdOnHost::planned(kubeadm_certificates())])
-            {
+            for etcd in future_members(&CredentialProbe::new(root, host), host, topology).await {
                 match self.with_credentials(root, host, &etcd, settings).await {
                     Ok(cluster) => return Ok(cluster),
                     Err(why) => failures.push(why),
@@ -195,13 +191,29 @@ impl SshGateway {
             }
         }
 
+        // The https URLs are still to come, and the members' present ones need no certificate.
+        let is_plain = |urls: &Urls| !urls.iter().any(Url::is_https);
+        if !members.is_empty() && members.iter().all(is_plain) {
+            return self
+                .client(settings.clone(), PemFiles::default())
+                .map_err(NoCredentials::Other);
+        }
+
         if self.is_tunnelled && !self.tunnels.reaches_any_host() {
             return Err(NoCredentials::Other(no_tunnel(failures).into_error()));
         }
         let why = Code::NoCertificateFromHost.error("no host provides a client certificate");
         let why = with_way_out(why.with_causes(failures));
-        let are_bare = !has_member && !spare.is_empty();
+        let are_bare = members.is_empty() && !spare.is_empty();
         Err(if are_bare { NoCredentials::AllHostsAreBare(why) } else { NoCredentials::Other(why) })
+    }
+
+    /// Adds a member's `present` client URLs to the endpoints, if none of them is among the `known` ones.
+    fn add_present_urls(&self, settings: &mut Settings, host: &str, present: &Urls, known: &Urls) {
+        if !present.shares_any(known) {
+            self.tunnels.add_host(host, present);
+            settings.endpoints = present.iter().chain(&settings.endpoints).cloned().collect();
+        }
     }
 
     /// Creates a client with the first of a member's certificates that etcd accepts, trying the best first. A private
@@ -280,6 +292,38 @@ async fn member_at(
         Some(running) => Ok(Some(running)),
         None => Ok(probe.installed(false).await?.into_iter().find(is_meant)),
     }
+}
+
+/// Finds the running member of an entry by its peer URL, if the file only wants its client port and has none that it
+/// advertises.
+async fn member_elsewhere(
+    probe: &CredentialProbe<'_>,
+    host: &str,
+    topology: &Topology,
+    urls: &Urls,
+) -> Result<Option<EtcdOnHost>, Finding> {
+    let is_meant = |etcd: &EtcdOnHost| {
+        let mut entries = topology.members.iter().filter(|entry| entry.address() == host);
+        entries.any(|entry| etcd.is_peer_at(&entry.peer_urls))
+            && !etcd.client_urls().iter().any(|own| urls.iter().any(|url| url.is_at(own)))
+    };
+    Ok(probe.running().await?.into_iter().find(is_meant))
+}
+
+/// Returns the settings that a member may get on a host that has none, the most likely first.
+async fn future_members(
+    probe: &CredentialProbe<'_>,
+    host: &str,
+    topology: &Topology,
+) -> Vec<EtcdOnHost> {
+    let installed = probe.installed(false).await.unwrap_or_default();
+    let entries = topology.members.iter().filter(|entry| entry.address() == host);
+    let planned = entries.map(|entry| {
+        let mut values = variables(entry);
+        values.extend(tls_defaults::for_sides_without_tls(entry, &SettingValues::new()));
+        EtcdOnHost::planned(values)
+    });
+    planned.chain(installed).chain([EtcdOnHost::planned(kubeadm_certificates())]).collect()
 }
 
 fn no_member(host: &str) -> Finding {

@@ -37,7 +37,7 @@ impl SshDriver {
 
         self.perform_once(job, say).await?;
         if !job.begins_a_cluster() {
-            return Ok(());
+            return self.check_client_port(job).await;
         }
 
         // The first start used initial-cluster-state=new. Once the WAL exists, write the final settings, so that
@@ -209,7 +209,7 @@ impl SshDriver {
         }
     }
 
-    async fn wait_for_change(&self) {
+    pub(super) async fn wait_for_change(&self) {
         sleep(Duration::from_secs(1)).await;
         self.client.recent.forget();
     }

@@ -52,10 +52,12 @@ use crate::cluster::member::{Health, Name};
 use crate::cluster::observation::{LiveMember, Observation};
 use crate::drivers::ssh::script_runner::SshClient;
 use crate::etcd_config::SettingName;
+use crate::evidence::hosts::client_ports::new_client_urls;
 use crate::evidence::hosts::{
     ApiServer, DataState, HostFacts, HostReport, MemberSites, ProbeScope, Relocation,
 };
-use crate::plan::start_settings::{SettingsSource, StartSettings, data_dir, wal_dir};
+use crate::plan::requirements::DefaultsScope;
+use crate::plan::start_settings::{NewCluster, SettingsSource, StartSettings, data_dir, wal_dir};
 use crate::storage::add_histories;
 use crate::topology::{MemberSpec, Topology};
 
@@ -64,6 +66,7 @@ use installation::Installation;
 use inventory::HostInventory;
 use last_start::LastStartRelevance;
 use parse::DataAndWalDirs;
+pub(super) use readiness::connects_to_any;
 use readiness::{HostTests, ReadinessScope};
 use relocation::DisplacedMember;
 use session::{ProbeSession, question};
@@ -505,6 +508,11 @@ impl FirstProbeRound<'_> {
         if self.ignores_env {
             job.entry.iter_mut().for_each(|entry| entry.host.env.clear());
         }
+        // The defaults of a new cluster name further files.
+        if job.is_new() && self.may_create_cluster(model.is_some()) {
+            let scope = DefaultsScope::AnyHosts;
+            job.new_cluster = Some(NewCluster { scope, issues_certificates: true });
+        }
         let wanted = StartSettings::new(&job, &facts, model.as_ref());
         let values = wanted.effective(&facts);
         // A host without any etcd may still have data in the directory that it inherits.
@@ -536,6 +544,15 @@ impl FirstProbeRound<'_> {
         let scope = ReadinessScope { tests, peers: &self.peers_of(target), reads_crashes };
         inventory.add_readiness(target, &mut facts, own, &wanted, scope).await?;
         Ok(facts)
+    }
+
+    /// Whether no cluster runs, and the file's hosts have no settings to inherit, or have never had its members.
+    fn may_create_cluster(&self, has_model: bool) -> bool {
+        let was_member = |entry: &MemberSpec| {
+            let mut members = self.live.members.iter().filter(|member| member.name.is_some());
+            members.any(|member| member.peer_urls.shares_any(&entry.peer_urls))
+        };
+        self.live.leader.is_none() && !(has_model && self.topology.members.iter().any(was_member))
     }
 
     /// Decides what to test a target's host for. It `is_unchanged` if the next start there would equal the last.
@@ -630,8 +647,13 @@ impl FirstProbeRound<'_> {
         let urls =
             running.map(|member| &member.peer_urls).chain(entries.map(|entry| &entry.peer_urls));
 
+        // A new client port is compared with those that serve.
+        let is_running = self.live.leader.is_some();
+        let others = self.topology.members.iter().filter(|_| is_running);
+        let new: Vec<_> =
+            others.flat_map(|it| new_client_urls(it, self.topology, self.live)).collect();
         let serving = self.live.members.iter().filter(|member| {
-            self.reads_last_starts
+            (self.reads_last_starts || !new.is_empty())
                 && member.health == Health::Healthy
                 && target.member.as_ref() != Some(member)
         });
@@ -639,8 +661,10 @@ impl FirstProbeRound<'_> {
         let clients = clients.filter(|url| !url.is_localhost() && !url.is_socket());
 
         let mut own: Vec<_> = target.entry.iter().flat_map(|entry| &entry.peer_urls).collect();
+        own.extend(target.entry.iter().flat_map(|entry| &entry.client_urls));
         own.extend(target.member.iter().flat_map(|member| &member.peer_urls));
-        urls.flatten().filter(|url| !own.contains(url)).chain(clients).map(Url::authority).collect()
+        let urls = urls.flatten().chain(new.iter().copied());
+        urls.filter(|url| !own.contains(url)).chain(clients).map(Url::authority).collect()
     }
 }
 

@@ -39,6 +39,9 @@ pub struct UnitHardening {
     /// The credentials, by the path at which the unit finds them. These paths exist only while the unit runs.
     #[serde(skip_serializing_if = "is_default")]
     credentials: BTreeMap<String, SystemdCredential>,
+    /// The paths in `RequiresMountsFor=`.
+    #[serde(skip_serializing_if = "is_default")]
+    pub awaited_paths: Vec<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
@@ -78,6 +81,7 @@ impl UnitHardening {
             dynamic_user: is_dynamic.then(|| unit.value("User").unwrap_or_else(name)),
             folders: if is_exempt { BTreeMap::new() } else { folders(unit, is_dynamic) },
             credentials: credentials(unit),
+            awaited_paths: unit.awaited_paths(),
         }
     }
 
@@ -153,6 +157,10 @@ fn folders(unit: &LoadedUnit, is_dynamic: bool) -> BTreeMap<String, DirectoryAcc
     }
     if is_yes(&home) || ["read-only", "tmpfs"].contains(&&*home) {
         forbid(&HOMES, format!("ProtectHome={home}"));
+    }
+    // The unit may write there, but systemd deletes those files when it stops.
+    if unit.value("PrivateTmp").is_some_and(|value| is_yes(&value)) {
+        forbid(&["/tmp", "/var/tmp"], "PrivateTmp=yes".to_owned());
     }
 
     if folders.contains_key("/") {
@@ -243,6 +251,8 @@ mod tests {
             (strict, "/srv/old/etcd", Some("ReadOnlyPaths=/srv/old")),
             (strict, "/home/etcd", None),
             ("ProtectHome=yes", "/home/etcd", Some("ProtectHome=yes")),
+            ("PrivateTmp=yes", "/var/tmp/etcd", Some("PrivateTmp=yes")),
+            ("PrivateTmp=yes\nBindPaths=-/var/tmp/etcd", "/var/tmp/etcd", None),
             ("ProtectSystem=full", "/var/lib/etcd", None),
             ("DynamicUser=yes\nStateDirectory=etcd", "/var/lib/private/etcd/default", None),
             ("DynamicUser=yes\nStateDirectory=etcd", "/var/lib/other", Some("DynamicUser=yes")),
@@ -253,6 +263,12 @@ mod tests {
                 "{lines}: {path}"
             );
         }
+    }
+
+    #[test]
+    fn the_awaited_paths_are_words() {
+        let lines = "[Unit]\nRequiresMountsFor=\"/data/50%% a\" /wal\nRequiresMountsFor=/%p";
+        assert_eq!(sandbox(lines).awaited_paths, ["/data/50% a", "/wal", "/etcd"]);
     }
 
     #[test]

@@ -113,6 +113,14 @@ impl<'a> LoadedUnit<'a> {
         words.map(|word| word.text()).collect()
     }
 
+    /// Returns the paths whose mounts the unit waits for. An empty directive does not reset a dependency.
+    pub(super) fn awaited_paths(&self) -> Vec<String> {
+        let sections = unit_file::sections(&self.files, "Unit");
+        let all = sections.iter().flat_map(|file| &file.directives);
+        let named = all.filter(|directive| directive.name == "RequiresMountsFor");
+        named.flat_map(|directive| self.words_of(directive)).map(|word| word.text()).collect()
+    }
+
     /// Returns the words of one directive. systemd ignores the rest of a line after an invalid word.
     pub(super) fn words_of(&self, directive: &Directive) -> Vec<TracedText> {
         let words = words::split(&directive.value, EscapeMode::Strict).words;

@@ -44,6 +44,11 @@ impl Quote {
     }
 }
 
+/// Returns text as one word of a unit's directive, in which nothing is expanded.
+pub(crate) fn unit_word(text: &str) -> String {
+    Quoting::Specifiers.word(Quote::None, &Quoting::UnitWord.word(Quote::None, text))
+}
+
 impl Quoting {
     /// Quotes a whole word or value in the style `like`, unless the text needs different quotes.
     pub(in crate::etcd_config) fn word(self, like: Quote, text: &str) -> String {

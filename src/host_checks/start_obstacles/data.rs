@@ -300,7 +300,9 @@ pub(super) fn is_writable_for_unit(start: &StartContext<'_>) -> Vec<Finding> {
         }
         let directive =
             sandbox.forbids_writing(path, links).and(sandbox.forbids_writing(real, links))?;
-        let help = format!("add `ReadWritePaths={path}` to the unit in a drop-in file");
+        let exemption =
+            if directive.starts_with("PrivateTmp") { "BindPaths" } else { "ReadWritePaths" };
+        let help = format!("add `{exemption}={path}` to the unit in a drop-in file");
         Some(refusal.detail(format!("the unit has `{directive}`")).help(help))
     };
 

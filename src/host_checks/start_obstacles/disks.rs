@@ -1,6 +1,7 @@
 //! Checks that the file systems accept what a step writes, and that the next boot mounts the same ones.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintTask};
@@ -181,6 +182,30 @@ fn fault(disk: &FileSystem, needed_kib: u64) -> Option<(String, Hint)> {
     (free < needed_kib).then(|| {
         (format!("`{point}` is full: {free} KiB are free, and {needed_kib} are needed"), help)
     })
+}
+
+/// Warns if a member gets new directories, and its unit waits only for the disks of other ones.
+pub(super) fn are_awaited(start: &StartContext<'_>) -> Vec<Finding> {
+    let unit = start.facts.supervisor.plain_unit().filter(|_| start.job.arrives());
+    let Some(unit) = unit.filter(|it| !it.sandbox.awaited_paths.is_empty()) else {
+        return Vec::new();
+    };
+    let (data, awaited) = (&start.facts.data, &unit.sandbox.awaited_paths);
+    let is_awaited = |path: &&str| {
+        awaited.iter().any(|it| Path::new(path).starts_with(it) || Path::new(it).starts_with(path))
+    };
+
+    let paths: Vec<_> = [data.path.as_str()].into_iter().chain(data.wal_dir.as_deref()).collect();
+    let Some(path) = paths.iter().find(|path| !is_awaited(path)) else { return Vec::new() };
+    let name = &unit.name;
+    start
+        .warning(
+            Code::DataMayNotRemount,
+            format!("`{name}` does not wait for the disk of `{path}`"),
+        )
+        .detail(format!("it has `RequiresMountsFor={}`", awaited.join(" ")))
+        .help(format!("name `{}` in that line: `systemctl edit --full {name}`", paths.join(" ")))
+        .into()
 }
 
 /// Checks that the next boot mounts the disk that has the data. An unlisted mount is only a warning, because ZFS and

@@ -265,6 +265,7 @@ pub(crate) fn unlike_its_peer(
             && !LISTENERS.contains(key)
             && **key != SettingName::STARTUP_FAILURES
             && !asked.contains_key(key.as_str())
+            && start.changes.iter().all(|change| change.key != **key)
     });
 
     let lines = compared.filter_map(|(key, peers)| {

@@ -2,7 +2,7 @@
 
 use super::fixture::{Bed, FILE, codes};
 use crate::cluster::member::Health;
-use crate::evidence::hosts::{DataState, FileSystem, ListedMount, MountAtBoot};
+use crate::evidence::hosts::{DataState, FileSystem, ListedMount, MountAtBoot, Supervisor};
 
 fn disk(bed: &mut Bed, host: usize, path: &str, free: u64, is_read_only: bool) {
     let found = FileSystem {
@@ -79,4 +79,14 @@ fn an_unmounted_disk_is_no_reason_to_replace_its_member() {
     bed.assert_finds("the disk of m3 is not mounted");
     bed.assert_finds("`sudo mount /data`");
     assert!(!bed.findings().contains("--replace"), "{}", bed.findings());
+}
+
+#[test]
+fn a_unit_that_waits_only_for_another_disk_has_a_warning() {
+    for (awaited, is_told) in [("/var/lib/etcd", true), ("/data", false), ("/data/m4", false)] {
+        let mut bed = Bed::replacement();
+        let Supervisor::Unit(unit) = &mut bed.host(4).supervisor else { panic!() };
+        unit.sandbox.awaited_paths = vec![awaited.to_owned()];
+        assert_eq!(bed.findings().contains("does not wait for the disk of `/data/m4`"), is_told);
+    }
 }

@@ -102,3 +102,30 @@ fn a_url_that_loses_its_listener_has_a_warning() {
     bed.topology.members[2].host.listen_client_urls = Urls::observed(&["https://127.0.0.1:2479"]);
     bed.assert_finds("W0522: m3 will not listen at its client URL");
 }
+
+/// m3 advertises the `before` URLs and has these listeners, and the file gives it the `next` URLs.
+fn with_client_urls(before: &str, listeners: &str, next: &str) -> Bed {
+    let mut bed = Bed::restart();
+    bed.live.members[2].client_urls = Urls::from_setting(before);
+    bed.store(3, "ETCD_LISTEN_CLIENT_URLS", listeners);
+    bed.topology.members[2].client_urls = Urls::from_setting(next);
+    bed.with_listeners()
+}
+
+#[test]
+fn a_switch_of_the_scheme_closes_no_client_listener() {
+    let [http, https, other] =
+        ["http://10.0.0.3:2379", "https://10.0.0.3:2379", "https://10.0.0.3:2479"];
+    let both = format!("{http},{https}");
+    assert_eq!(listeners(&with_client_urls(http, &both, https)), [""; 0]);
+    assert_eq!(listeners(&with_client_urls(https, &both, http)), [""; 0]);
+
+    let mut listed = with_client_urls(http, &both, https);
+    listed.topology.members[2].host.listed_defaults.insert("ETCD_LISTEN_CLIENT_URLS".to_owned());
+    assert_eq!(listeners(&listed), [format!("ETCD_LISTEN_CLIENT_URLS={https}")]);
+
+    // Deleting one of two URLs says that it closes.
+    let apart = format!("{http},{other}");
+    let deleted = with_client_urls(&apart, &apart, other);
+    assert_eq!(listeners(&deleted), [format!("ETCD_LISTEN_CLIENT_URLS={other}")]);
+}

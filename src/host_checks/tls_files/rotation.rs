@@ -44,7 +44,8 @@ pub(super) fn jump_to_https(cluster: &ClusterTls<'_>) -> Option<Finding> {
             !["CERT_FILE", "AUTO_TLS"].iter().any(|it| running.contains_key(&*side.variable(it)))
         };
         (has_https_peer && lacks(TlsSide::Peers))
-            || (is_https(&member.entry.client_urls) && lacks(TlsSide::Clients))
+            || (member.entry.client_urls.iter().all(|url| url.is_https() || url.is_socket())
+                && lacks(TlsSide::Clients))
     };
     cluster.members.iter().find(jumps)?;
     Some(

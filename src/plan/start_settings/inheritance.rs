@@ -9,6 +9,7 @@ use crate::evidence::hosts::{
 };
 use crate::evidence::secret_values;
 use crate::plan::diff::pair::{as_member, fits};
+use crate::plan::start_settings::tls_defaults::MEMBER_MARKER;
 use crate::plan::start_settings::{HostRenaming, LISTENERS, urls};
 use crate::topology::{MemberSpec, Topology, identity};
 
@@ -133,6 +134,7 @@ impl<'a> SettingsSource<'a> {
             // `etcd` or `data`. Such a value is copied unchanged.
             if self.others.iter().all(|other| other.get(key) != Some(value))
                 && *key != SettingName::IMAGE
+                && value != MEMBER_MARKER
             {
                 *value =
                     if LISTENERS.contains(key) { &of_listeners } else { &renaming }.apply(value);
@@ -213,7 +215,7 @@ impl<'a> SettingsSource<'a> {
 }
 
 /// Whether the host was configured for a member of a cluster. The defaults of a package only use localhost.
-fn is_configured(facts: &HostFacts) -> bool {
+pub(super) fn is_configured(facts: &HostFacts) -> bool {
     let values = facts.settings().unwrap_or_default();
     let mut keys = LISTENERS.into_iter().chain([SettingName::ADVERTISE_CLIENT_URLS]);
     keys.any(|key| urls(&values, &key).iter().any(|url| !url.is_localhost()))

@@ -8,6 +8,7 @@ use crate::cluster::member::Health;
 use crate::etcd_config::{SettingName, SettingValues};
 use crate::evidence::hosts::{HostFacts, covers, has_other_scheme};
 use crate::plan::job::Job;
+use crate::plan::start_settings::new_cluster_defaults::without_plain;
 
 /// Every setting that makes etcd listen.
 pub(crate) const LISTENERS: [SettingName; 4] = [
@@ -23,7 +24,12 @@ pub(crate) fn urls(values: &SettingValues, key: &SettingName) -> Urls {
 }
 
 /// The peer and client listen URLs that the member of a job will start with.
-pub(super) fn merged(job: &Job, facts: &HostFacts, inherited: &SettingValues) -> SettingValues {
+pub(super) fn merged(
+    job: &Job,
+    facts: &HostFacts,
+    inherited: &SettingValues,
+    is_new_cluster: bool,
+) -> SettingValues {
     let Some(entry) = &job.entry else { return SettingValues::new() };
     let own = facts.settings().unwrap_or_default();
     let live = if job.is_new() { None } else { job.live.as_ref() };
@@ -48,12 +54,15 @@ pub(super) fn merged(job: &Job, facts: &HostFacts, inherited: &SettingValues) ->
         let values = if inherited.contains_key(&side.key) { inherited } else { &own };
         let listed = urls(values, &side.key);
         let displaced = displaced_by_closed_wildcard(&side.key, &listed, job, facts);
-        let present: Urls = listed
+        let mut present: Urls = listed
             .iter()
             .chain(&displaced)
             .filter(|url| !job.closes.contains(&side.key, url))
             .cloned()
             .collect();
+        if is_new_cluster && entry.host.has_tls_section {
+            present = without_plain(&present, side.wanted);
+        }
 
         let is_in_use = facts.running().is_none_or(|running| urls(running, &side.key) == present);
         // If a healthy member keeps its advertised URLs, its current listeners are proven to serve them, even
@@ -144,13 +153,28 @@ impl ListenerSetting<'_> {
         if chosen.is_empty() { listened } else { chosen }
     }
 
+    /// Whether the client URLs switch to a scheme that the member already serves beside the old one. Clients move later,
+    /// so the old listeners stay until the file lists the listeners without them.
+    fn switches_scheme(&self, present: &Urls) -> bool {
+        let schemes = |urls: &Urls| -> BTreeSet<bool> {
+            urls.iter().filter(|url| !url.is_socket()).map(Url::is_https).collect()
+        };
+        let next = schemes(self.advertised);
+        self.key == SettingName::LISTEN_CLIENT_URLS
+            && self.before.is_some_and(|before| schemes(before).is_disjoint(&next))
+            && next.is_subset(&schemes(present))
+    }
+
     /// Keeps the `present` listeners that are still usable, and adds each needed listener that they do not cover.
     fn merge(&self, present: &Urls, is_default: bool, facts: &HostFacts) -> Urls {
         let needed = &if is_default { self.narrowed(present, facts) } else { self.wanted.clone() };
         let machine = &facts.machine;
 
+        let keeps_old_scheme = is_default && self.switches_scheme(present);
         let is_dropped = |url: &Url| {
-            self.before.is_some_and(|before| before.contains(url)) && !needed.contains(url)
+            !keeps_old_scheme
+                && self.before.is_some_and(|before| before.contains(url))
+                && !needed.contains(url)
         };
         let usable = present.iter().filter(|url| machine.has_address(url.host()));
         let mut kept: Vec<Url> = usable.filter(|url| !is_dropped(url)).cloned().collect();

@@ -30,28 +30,29 @@ pub(super) fn for_start(
 
 /// Returns the settings for each side on which a host's `own` ones have no TLS, except those in `host.env`. So a member
 /// whose paths the file names still asks for client certificates.
-///
-/// Peers get a CA file of their own, so that they can get a CA of their own later.
 pub(crate) fn for_sides_without_tls(entry: &MemberSpec, own: &SettingValues) -> SettingValues {
-    let mut added = SettingValues::new();
-    for (side, pair, ca) in
-        [(TlsSide::Clients, "server", "ca"), (TlsSide::Peers, "peer", "peer-ca")]
-    {
-        if gets_tls(entry, own, side) {
-            let settings = [
-                ("CERT_FILE", format!("{FOLDER}/{pair}.crt")),
-                ("KEY_FILE", format!("{FOLDER}/{pair}.key")),
-                ("TRUSTED_CA_FILE", format!("{FOLDER}/{ca}.crt")),
-                ("CLIENT_CERT_AUTH", "true".to_owned()),
-            ];
-            added.extend(settings.map(|(ending, value)| {
-                (SettingName::from_variable(&side.variable(ending)), value)
-            }));
-        }
-    }
+    let sides = TlsSide::BOTH.into_iter().filter(|side| gets_tls(entry, own, *side));
+    let mut added: SettingValues = sides.flat_map(of_side).collect();
     let named = variables(entry);
     added.retain(|key, _| !named.contains_key(key) && !is_set(own, key.as_str()));
     added
+}
+
+/// Returns all settings of one side. Peers get a CA file of their own, so that they can get a CA of their own later.
+pub(super) fn of_side(side: TlsSide) -> SettingValues {
+    let (pair, ca) = match side {
+        TlsSide::Clients => ("server", "ca"),
+        TlsSide::Peers => ("peer", "peer-ca"),
+    };
+    let settings = [
+        ("CERT_FILE", format!("{FOLDER}/{pair}.crt")),
+        ("KEY_FILE", format!("{FOLDER}/{pair}.key")),
+        ("TRUSTED_CA_FILE", format!("{FOLDER}/{ca}.crt")),
+        ("CLIENT_CERT_AUTH", "true".to_owned()),
+    ];
+    settings
+        .map(|(ending, value)| (SettingName::from_variable(&side.variable(ending)), value))
+        .into()
 }
 
 fn gets_tls(entry: &MemberSpec, own: &SettingValues, side: TlsSide) -> bool {
@@ -68,8 +69,8 @@ fn is_set(values: &SettingValues, variable: &str) -> bool {
 
 /// Returns the client listeners of a member that is getting its first certificates, unless the file lists them.
 ///
-/// etcd serves http and https on one port, so each http listener gets a twin. A member that has never run also listens on
-/// loopback, where people expect `etcdctl` to find it.
+/// etcd serves http and https on one port, so each http listener gets a twin, unless https has a port of its own. A
+/// member that has never run also serves https on loopback, where people expect `etcdctl` to find it.
 fn client_listeners(entry: &MemberSpec, values: &SettingValues, is_new: bool) -> Option<Urls> {
     let key = SettingName::LISTEN_CLIENT_URLS;
     if entry.own_listeners().any(|(own, _)| own == key.as_str()) {
@@ -77,11 +78,15 @@ fn client_listeners(entry: &MemberSpec, values: &SettingValues, is_new: bool) ->
     }
 
     let mut all: Vec<Url> = urls(values, &key).iter().cloned().collect();
-    let serves_loopback = all.iter().any(|url| url.is_wildcard() || url.is_localhost());
-    let loopback = all.iter().find(|url| !url.is_socket()).map(|url| url.on_host("127.0.0.1"));
-    all.extend(loopback.filter(|_| is_new && !serves_loopback));
+    if !entry.client_urls.iter().any(Url::is_https) {
+        let twins =
+            all.iter().filter(|url| !url.is_socket()).map(|url| url.with_scheme(Scheme::Https));
+        let twins: Vec<_> = twins.filter(|twin| !all.contains(twin)).collect();
+        all.extend(twins);
+    }
 
-    let twins = all.iter().filter(|url| !url.is_socket()).map(|url| url.with_scheme(Scheme::Https));
-    let twins: Vec<_> = twins.filter(|twin| !all.contains(twin)).collect();
-    Some(all.into_iter().chain(twins).collect())
+    let serves_loopback = all.iter().any(|url| url.is_wildcard() || url.is_localhost());
+    let loopback = all.iter().find(|url| url.is_https()).map(|url| url.on_host("127.0.0.1"));
+    all.extend(loopback.filter(|_| is_new && !serves_loopback));
+    Some(all.into_iter().collect())
 }

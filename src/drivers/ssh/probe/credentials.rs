@@ -130,6 +130,15 @@ impl EtcdOnHost {
         advertised_client_urls(&self.settings)
     }
 
+    /// Whether this etcd has the address and port of one of these peer URLs.
+    pub(in crate::drivers::ssh) fn is_peer_at(&self, urls: &Urls) -> bool {
+        let lists = ["ETCD_INITIAL_ADVERTISE_PEER_URLS", "ETCD_LISTEN_PEER_URLS"];
+        let mut own = lists.iter().filter_map(|name| self.settings.get(*name));
+        own.any(|list| {
+            Urls::from_setting(list).iter().any(|own| urls.iter().any(|url| url.is_at(own)))
+        })
+    }
+
     /// Strips `/proc/PID/root` from a path of [`CredentialProbe::certificates`], for display.
     pub(in crate::drivers::ssh) fn shown<'p>(&self, path: &'p str) -> &'p str {
         let PathResolution::OfProcess(pid) = self.paths else { return path };

@@ -3,14 +3,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::finding::Finding;
+use crate::base::url::Url;
 use crate::base::version::Version;
 use crate::drivers::script::guard_variables;
 use crate::drivers::ssh::probe::crashes::EventSource;
 use crate::drivers::ssh::probe::installation::Installation;
 use crate::drivers::ssh::probe::inventory::HostInventory;
-use crate::drivers::ssh::probe::session::{ProbeAnswer, question};
+use crate::drivers::ssh::probe::session::{ProbeAnswer, ProbeSession, question};
 use crate::drivers::ssh::probe::target::ProbeTarget;
 use crate::drivers::ssh::probe::{boot, changed_files, crashes, disks, key_pair, parse, selinux};
+use crate::drivers::ssh::script_runner::SshClient;
 use crate::drivers::trial_start;
 use crate::etcd_config::{SettingName, SettingValues};
 use crate::evidence::hosts::{
@@ -566,4 +568,17 @@ pub(super) fn reached(
         (!has_own_dns || !how.is_unresolved()).then(|| ((*peer).to_owned(), how))
     });
     results.collect()
+}
+
+/// Whether a host can connect to one of these URLs. Returns `None` if it could not try.
+pub(in crate::drivers::ssh) async fn connects_to_any(
+    ssh: &SshClient,
+    host: &str,
+    urls: &[&Url],
+) -> Option<bool> {
+    let addresses = urls.iter().map(|url| url.authority()).collect();
+    let session = ProbeSession { ssh, host: host.to_owned() };
+    let results =
+        reached(&session.ask_one(question("reach", &addresses)).await.ok()?, &addresses, None);
+    (!results.is_empty()).then(|| results.values().any(|how| *how == PeerReachability::Connected))
 }
