@@ -153,6 +153,8 @@ impl SshGateway {
                 Some(etcd) => Some(etcd),
                 None => member_elsewhere(&probe, &host, topology, &all).await?,
             };
+            // A new cluster will demand certificates there, whatever the present settings say.
+            let etcd = etcd.filter(|etcd| topology.tls.is_none() || !etcd.awaits_tls());
             Ok::<_, Finding>((root, host, etcd))
         };
 
@@ -317,13 +319,17 @@ async fn future_members(
     topology: &Topology,
 ) -> Vec<EtcdOnHost> {
     let installed = probe.installed(false).await.unwrap_or_default();
-    let entries = topology.members.iter().filter(|entry| entry.address() == host);
-    let planned = entries.map(|entry| {
-        let mut values = variables(entry);
-        values.extend(tls_defaults::for_sides_without_tls(entry, &SettingValues::new()));
-        EtcdOnHost::planned(values)
-    });
-    planned.chain(installed).chain([EtcdOnHost::planned(kubeadm_certificates())]).collect()
+    let mut all = Vec::new();
+    for entry in topology.members.iter().filter(|entry| entry.address() == host) {
+        let defaults = tls_defaults::for_sides_without_tls(entry, &SettingValues::new());
+        for etcd in installed.iter().filter(|it| entry.host.has_tls_section && it.awaits_tls()) {
+            all.push(etcd.completed(defaults.clone(), variables(entry)));
+        }
+        all.push(EtcdOnHost::planned(defaults.into_iter().chain(variables(entry)).collect()));
+    }
+    all.extend(installed);
+    all.push(EtcdOnHost::planned(kubeadm_certificates()));
+    all
 }
 
 fn no_member(host: &str) -> Finding {

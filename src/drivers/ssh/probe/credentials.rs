@@ -21,6 +21,7 @@ pub(in crate::drivers::ssh) struct EtcdOnHost {
 }
 
 /// How to translate the paths in etcd's settings into host paths.
+#[derive(Clone)]
 enum PathResolution {
     /// Paths are resolved through `/proc/PID` of this process, which also works if it is in a container.
     OfProcess(u32),
@@ -128,6 +129,25 @@ impl EtcdOnHost {
 
     pub(in crate::drivers::ssh) fn client_urls(&self) -> Urls {
         advertised_client_urls(&self.settings)
+    }
+
+    /// Whether this etcd does not run, and its settings lack a certificate or a CA for the client port.
+    pub(in crate::drivers::ssh) fn awaits_tls(&self) -> bool {
+        let lacks = |name: &str| self.settings.get(name).is_none_or(String::is_empty);
+        matches!(self.paths, PathResolution::OfSupervisor(_))
+            && (lacks("ETCD_CERT_FILE") || lacks("ETCD_TRUSTED_CA_FILE"))
+    }
+
+    /// Returns this etcd with the `defaults` that it lacks, and with the `named` settings in place of its own.
+    pub(in crate::drivers::ssh) fn completed(
+        &self,
+        defaults: SettingValues,
+        named: SettingValues,
+    ) -> Self {
+        let mut settings = defaults;
+        settings.extend(self.settings.clone().into_iter().filter(|(_, value)| !value.is_empty()));
+        settings.extend(named);
+        Self { settings, paths: self.paths.clone() }
     }
 
     /// Whether this etcd has the address and port of one of these peer URLs.
