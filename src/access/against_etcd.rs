@@ -104,8 +104,8 @@ impl Generator {
         for _ in 0..2 {
             let old = self.random.choice(&all).unwrap().clone();
             let above = if self.happens(30) { all[0].clone() } else { old[1..].to_vec() };
-            let distinguished_name = old[0].fields.distinguished_name.clone();
-            let fields = self.restricted(CertificateParams { distinguished_name, ..ca("") });
+            let mut fields = self.restricted(ca(""));
+            fields.distinguished_name = old[0].fields.distinguished_name.clone();
             all.push(
                 [vec![Issued::for_key(fields, old[0].key.clone(), above.first())], above].concat(),
             );

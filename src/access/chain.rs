@@ -83,6 +83,11 @@ impl<'c> Trust<'c> {
         self.cas.iter().any(|ca| ca.is_same_ca(issuer)) || self.admits(issuer)
     }
 
+    /// Whether the certificates of one of these CAs are accepted.
+    pub(crate) fn includes_any(&self, issuers: impl IntoIterator<Item = &'c Certificate>) -> bool {
+        issuers.into_iter().any(|issuer| self.includes(issuer))
+    }
+
     /// Whether the dates of a certificate exclude the present time.
     pub(crate) fn is_out_of_date(&self, certificate: &'c Certificate) -> bool {
         self.check_link(certificate, None).is_err()

@@ -27,14 +27,16 @@ pub(crate) fn leaf(subject: &str, names: &[&str]) -> CertificateParams {
 }
 
 pub(crate) fn ca(subject: &str) -> CertificateParams {
-    CertificateParams { is_ca: IsCa::Ca(BasicConstraints::Unconstrained), ..leaf(subject, &[]) }
+    let mut fields = leaf(subject, &[]);
+    fields.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    fields
 }
 
 /// Returns these fields with other dates, in seconds since 1970.
-pub(crate) fn dated(fields: CertificateParams, begins: i64, expires: i64) -> CertificateParams {
-    let [not_before, not_after] = [begins, expires]
+pub(crate) fn dated(mut fields: CertificateParams, begins: i64, expires: i64) -> CertificateParams {
+    [fields.not_before, fields.not_after] = [begins, expires]
         .map(|time| rcgen::date_time_ymd(1970, 1, 1) + Duration::from_secs(time.unsigned_abs()));
-    CertificateParams { not_before, not_after, ..fields }
+    fields
 }
 
 /// Returns a file with these certificates.

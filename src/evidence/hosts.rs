@@ -49,7 +49,7 @@ pub(crate) use boot::BootFacts;
 pub(crate) use certificate::{Certificate, CertificateParty};
 pub(crate) use changed_files::{RejectedClient, UntrustedAuthority, read_only_at_start};
 pub(crate) use changes::{MemberChanges, SettingChange};
-pub use clocks::Clocks;
+pub(crate) use clocks::Clocks;
 pub(crate) use container::{
     ComposeServiceRef, Container, ContainerRecreation, StandaloneContainer, UnsupportedContainer,
 };

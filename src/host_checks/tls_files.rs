@@ -31,6 +31,7 @@ use crate::topology::{MemberSpec, TlsSide, Topology};
 use members::{ClusterTls, MemberTls, leaving_members, new_members, reads_copy};
 use schedule::{Schedule, describe, is_repair};
 
+pub(crate) use authorities::keeps_clients_from_peers;
 pub(crate) use expired_ca::restart_job;
 pub(crate) use members::runs_member;
 pub(crate) use schedule::{is_vital, unread_renewals};

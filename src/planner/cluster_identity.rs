@@ -2,6 +2,7 @@
 //! addresses.
 
 use std::collections::BTreeSet;
+use std::mem;
 
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag, HintPremise, HintSubcommand, HintTask};
@@ -10,6 +11,7 @@ use crate::cluster::member::ClusterId;
 use crate::cluster::observation::{Disturbance, LiveMember, Observation};
 use crate::cluster::op::Op;
 use crate::evidence::default_ids::{DEFAULT_IDS, is_described_by};
+use crate::evidence::hosts::HostSection;
 use crate::evidence::recording::Recording;
 use crate::plan::caveats::Caveat;
 use crate::plan::diff::{Change, ChangeKind};
@@ -58,7 +60,9 @@ pub(super) fn check_name(draft: &mut PlanDraft, recording: &Recording) -> Result
 pub(super) fn check_name_without_steps(draft: &mut PlanDraft, recording: &Recording) {
     let Err(refusal) = check_name(draft, recording) else { return };
     draft.findings.retain(|finding| !finding.is(Code::ClusterIsRenamed));
-    draft.hosts.iter_mut().for_each(|hosts| hosts.tls.clear());
+    if let Some(hosts) = &mut draft.hosts {
+        *hosts = HostSection { sites: mem::take(&mut hosts.sites), ..HostSection::default() };
+    }
     draft.refuse(vec![refusal]);
 }
 

@@ -71,7 +71,7 @@ impl Desk {
         let verify = "openssl verify -CAfile ca.crt";
         self.shell(&format!("{verify} -purpose sslserver -verify_ip 2001:db8::1 own.crt"));
         self.shell(&format!("{verify} -purpose sslclient -verify_hostname a.example.org own.crt"));
-        assert!(!own.is_authority() && own.begins.unsigned_abs() < now - 600);
+        assert!(!own.is_authority() && own.begins < now.earliest - 600);
     }
 
     fn release(&self) -> Result<Vec<&'static str>, String> {

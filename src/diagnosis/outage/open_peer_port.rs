@@ -3,6 +3,7 @@
 //! The peer port knows no users or roles: whoever connects to it can read and change every key.
 
 use super::{DiagnosedHost, OutageContext};
+use crate::access::chain::Trust;
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintSubcommand};
 use crate::base::text::listed;
@@ -65,11 +66,7 @@ impl OutageContext<'_> {
             return Some(Opening::AsksForNoCertificate);
         }
 
-        let shares_ca = trusted(PEER_CA)?.all().any(|peer| {
-            of_clients
-                .all()
-                .any(|client| client.subject == peer.subject || client.is_issued_by(peer))
-        });
+        let shares_ca = Trust::in_file(trusted(PEER_CA)?, None).includes_any(of_clients.all());
         let version = place.member.as_ref()?.version;
         let settings = MemberSettings { values, version, ..MemberSettings::default() };
         if !shares_ca || settings.restricts_peer_names() {

@@ -4,9 +4,9 @@ use crate::base::finding::{Code, Finding};
 use crate::etcd_config::MemberSettings;
 use crate::evidence::hosts::variables;
 use crate::host_checks::start_obstacles::StartContext;
+use crate::host_checks::tls_files::keeps_clients_from_peers;
 use crate::plan::start_settings::new_cluster_defaults::ALLOWED_HOSTNAME;
 use crate::plan::start_settings::tls_defaults::MEMBER_MARKER;
-use crate::topology::Tls;
 
 /// Judges the start of one of a new cluster's first members. A restore only gets a warning, because it ends an outage.
 pub(crate) fn check(start: &StartContext<'_>) -> Option<Finding> {
@@ -18,7 +18,7 @@ pub(crate) fn check(start: &StartContext<'_>) -> Option<Finding> {
     };
     let is_asked_for = variables(entry).get(ALLOWED_HOSTNAME).is_some_and(String::is_empty)
         || !start.values.contains_key("ETCD_PEER_TRUSTED_CA_FILE");
-    if is_asked_for || settings.restricts_peer_names() || has_own_peer_ca(tls) {
+    if is_asked_for || settings.restricts_peer_names() || keeps_clients_from_peers(tls) {
         return None;
     }
 
@@ -43,10 +43,4 @@ pub(crate) fn check(start: &StartContext<'_>) -> Option<Finding> {
             .help("create a second CA for the members alone, and name it in `tls.peer`")
             .help("or install etcd 3.5.15 or later"),
     )
-}
-
-fn has_own_peer_ca(tls: &Tls) -> bool {
-    let content = |path: &String| tls.certificates.get(path).unwrap_or(path).clone();
-    let of_clients: Vec<_> = [&tls.ca].into_iter().chain(&tls.trust).map(content).collect();
-    tls.peer.as_ref().is_some_and(|peer| !of_clients.contains(&content(&peer.ca)))
 }

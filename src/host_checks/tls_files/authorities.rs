@@ -64,6 +64,13 @@ impl FileAuthorities {
     }
 }
 
+/// Whether the peer port would reject every certificate from the clients' CAs.
+pub(crate) fn keeps_clients_from_peers(tls: &Tls) -> bool {
+    FileAuthorities::read(tls).is_ok_and(|FileAuthorities { clients, peers }| {
+        !Trust { cas: peers.named().collect(), now: None }.includes_any(clients.named())
+    })
+}
+
 impl SideAuthorities {
     /// Returns the issuer and the CAs in `trust`.
     pub(super) fn named(&self) -> impl Iterator<Item = &Certificate> {

@@ -1,8 +1,8 @@
 //! The facts of the hosts as they will be once the TLS files are written.
 
 use crate::evidence::hosts::{
-    Certificate, CertificateParty, FileState, HostFacts, MemberSites, SiteProbeResult, TlsContent,
-    TlsWrite,
+    Certificate, CertificateParty, CheckedKeyPair, FileState, HostFacts, MemberSites,
+    SiteProbeResult, TlsContent, TlsWrite,
 };
 use crate::host_checks::tls_files::members::ClusterTls;
 
@@ -52,11 +52,11 @@ fn apply(write: &TlsWrite, facts: &mut HostFacts, cluster: &ClusterTls<'_>) {
         }
     };
 
-    readiness
-        .key_pairs
-        .iter_mut()
-        .filter(|pair| pair.certificate == write.path)
-        .for_each(|pair| pair.matches = true);
+    if let Some(new) = write.certificate() {
+        let (certificate, key) = (write.path.clone(), new.key_path.clone());
+        readiness.key_pairs.retain(|pair| pair.certificate != certificate);
+        readiness.key_pairs.push(CheckedKeyPair { certificate, key, matches: true });
+    }
     readiness.files.extend(write.new_key_path().map(|key| (key.to_owned(), FileState::Readable)));
     readiness.files.extend(certificate.map(|it| (write.path.clone(), FileState::Certificate(it))));
 }
