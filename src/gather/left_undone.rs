@@ -66,14 +66,11 @@ fn has_seen_all_hosts(plan: &Plan) -> bool {
         && (plan.requires().prepare.is_empty() || plan.provisions_new_hosts())
 }
 
-/// Returns what the plan saw on the hosts that it leaves alone. The run has verified each start and each new certificate.
+/// Returns what the plan saw on the hosts whose members it does not start. The run has verified each start.
 fn unchanged_hosts(plan: &Plan) -> MemberSites {
     let mut sites = plan.sites().cloned().unwrap_or_default();
     sites.0.retain(|site| {
-        site.entry.iter().all(|name| {
-            plan.steps_of(name).all(|it| !it.op().applies_settings())
-                && plan.tls_writes().iter().all(|write| write.member != *name)
-        })
+        site.entry.iter().all(|name| plan.steps_of(name).all(|it| !it.op().applies_settings()))
     });
     sites
 }

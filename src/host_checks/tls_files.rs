@@ -76,10 +76,10 @@ pub(crate) fn review(plan: &Plan, hosts: &MemberSites) -> TlsReview {
 
     let mut findings = findings(schedule, &new, &writes);
     if findings.iter().all(|finding| finding.severity == Severity::Warning) {
+        let is_empty_plan = plan.steps.is_empty() && writes.is_empty() && restarts.is_empty();
         findings.extend(of_restarts);
+        findings.extend(schedule::left_out_findings(&left_out, is_empty_plan));
     }
-    let is_empty_plan = plan.steps.is_empty() && writes.is_empty() && restarts.is_empty();
-    findings.extend(schedule::left_out_findings(&left_out, is_empty_plan));
 
     let records = records::writes(&cluster, &new, &writes);
     TlsReview { writes, records, restarts, findings, hosts_afterwards: Some(hosts_afterwards) }

@@ -164,15 +164,17 @@ fn many_lives_keep_the_laws() {
 #[test]
 fn stories_keep_the_laws() {
     let other = env::var("STORY").ok().map(|file| fs::read_to_string(file).unwrap());
+    let mut reports = Vec::new();
     for text in other.as_deref().unwrap_or(include_str!("stories.txt")).trim().split("\n\n") {
         let story: Story = text.parse().unwrap_or_else(|why| panic!("{why}:\n{text}"));
         if other.is_some() {
             println!("{}", transcript(&story));
         }
         if let Some(breach) = live(&story, None).judge.breach {
-            panic!("{breach}\n{text}\n\nWhat happened:\n{}", transcript(&story));
+            reports.push(format!("{breach}\n{text}\n\nWhat happened:\n{}", transcript(&story)));
         }
     }
+    assert!(reports.is_empty(), "\n{}", reports.join("\n\n"));
 }
 
 #[test]

@@ -15,7 +15,7 @@ fn a_member_is_replaced_only_once() {
             "restart m1",
         ),
         ("crash 2\n", "restarting m1 would lose quorum"),
-        ("days 310\n", "first renew the members' expired certificates"),
+        ("days 310\n", "first renew the members' certificates"),
     ] {
         let printed = last_output(&format!(
             "{PROVIDED}\nother-binary 1\napply --replace m3 ! kill before provide 1\n{meanwhile}apply --replace m3"

@@ -5,7 +5,7 @@ use crate::cluster::observation::Observation;
 
 /// The range of the hosts' clocks, in seconds since 1970.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Clocks {
+pub struct Clocks {
     /// The clock that is furthest behind. A certificate must have begun by then.
     pub earliest: i64,
     /// The median, which one wrong clock does not move. A lifetime counts from here.

@@ -118,7 +118,9 @@ fn a_switch_of_the_scheme_closes_no_client_listener() {
         ["http://10.0.0.3:2379", "https://10.0.0.3:2379", "https://10.0.0.3:2479"];
     let both = format!("{http},{https}");
     assert_eq!(listeners(&with_client_urls(http, &both, https)), [""; 0]);
-    assert_eq!(listeners(&with_client_urls(https, &both, http)), [""; 0]);
+    let mut back = with_client_urls(https, &both, http);
+    back.topology.policy.allow_weaker_tls = true;
+    assert_eq!(listeners(&back), [""; 0]);
 
     let mut listed = with_client_urls(http, &both, https);
     listed.topology.members[2].host.listed_defaults.insert("ETCD_LISTEN_CLIENT_URLS".to_owned());

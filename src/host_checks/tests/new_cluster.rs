@@ -1,6 +1,7 @@
 //! The defaults of a new cluster: whatever its host had, it is closed and compacts its history.
 
 use super::fixture::Bed;
+use crate::access::fixture::{Issued, ca};
 use crate::base::url::Urls;
 use crate::cluster::member::ClusterId;
 use crate::etcd_config::SettingValues;
@@ -153,18 +154,27 @@ fn a_later_member_inherits_the_defaults() {
 
 #[test]
 fn peers_need_their_own_ca_where_etcd_would_ignore_the_marker() {
+    let root = Issued::new(ca("root"), None);
+    let files = [
+        ("ca.crt", Issued::new(ca("clients"), Some(&root)).pem),
+        ("peers.crt", Issued::new(ca("peers"), Some(&root)).pem),
+        ("root.crt", root.pem),
+    ]
+    .map(|(path, pem)| (path.to_owned(), pem));
     for (version, kind, peer_ca, code) in [
         ("3.5.15", JobKind::Bootstrap, None, None),
         ("3.5.14", JobKind::Bootstrap, None, Some("E0355")),
         ("3.4.23", JobKind::Bootstrap, Some("ca.crt"), Some("E0355")),
+        ("3.4.23", JobKind::Bootstrap, Some("root.crt"), Some("E0355")),
         ("3.4.23", JobKind::Bootstrap, Some("peers.crt"), None),
         ("3.4.23", RESTORE, None, Some("W0745")),
     ] {
         let mut bed = bed("CONFIG_FILE=/etc/etcd.yml", "");
         bed.host(4).readiness.version = version.parse().ok();
         let peer = peer_ca.map(|ca| serde_json::json!({ "ca": ca, "caKey": "peers.key" }));
-        bed.topology.tls.as_mut().unwrap().peer =
-            peer.map(|it| serde_json::from_value(it).unwrap());
+        let tls = bed.topology.tls.as_mut().unwrap();
+        tls.peer = peer.map(|it| serde_json::from_value(it).unwrap());
+        tls.certificates = files.clone().into();
         assert_eq!(about_peer_port(&bed, &job(&bed, kind)).as_deref(), code, "{version}");
         assert_eq!(started(&bed, kind, [MARKER]) == [""], version != "3.5.15");
     }

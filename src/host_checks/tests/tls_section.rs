@@ -10,8 +10,8 @@ use crate::evidence::hosts::{
 use crate::plan::Plan;
 use crate::planner::procedures::certificate_repair;
 use crate::report::Depth;
-use crate::report::plan::in_detail;
 use crate::report::text::text;
+use crate::report::view::printed_report;
 
 const NOW: i64 = 1_800_000_000;
 const DAY: i64 = 86_400;
@@ -136,7 +136,8 @@ impl Bed {
 
 /// The plan as text, on one line.
 fn shown(plan: &Plan) -> String {
-    let all = anstream::adapter::strip_str(&text(&in_detail(plan), Depth::Verbose)).to_string();
+    let all =
+        anstream::adapter::strip_str(&text(&printed_report(plan), Depth::Verbose)).to_string();
     all.split_whitespace().collect::<Vec<_>>().join(" ").replace('`', "")
 }
 
