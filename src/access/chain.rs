@@ -134,7 +134,7 @@ impl<'c> Trust<'c> {
             if !ca.may_sign(below, below + 1 == chain.len()) {
                 return Err(ChainFault::MayNotSign(ca));
             }
-            if let Some(name) = names.iter().find(|name| ca.forbids_name(name)) {
+            if let Some(name) = ca.forbidden_name(names.iter().map(String::as_str)) {
                 return Err(ChainFault::ForbidsName(ca, name));
             }
         }

@@ -25,19 +25,24 @@ impl Certificate {
         fits && !self.lacks_signing_usage()
     }
 
-    /// Whether this CA's name constraints forbid a host name or an address.
-    pub(crate) fn forbids_name(&self, name: &str) -> bool {
+    /// Returns the first of these host names and addresses that this CA's name constraints forbid.
+    pub(crate) fn forbidden_name<'n>(
+        &self,
+        names: impl IntoIterator<Item = &'n str>,
+    ) -> Option<&'n str> {
         let der = self.to_der();
-        let Ok((_, parsed)) = parse_x509_certificate(&der) else { return false };
-        let Ok(Some(constraints)) = parsed.name_constraints() else { return false };
+        let (_, parsed) = parse_x509_certificate(&der).ok()?;
+        let constraints = parsed.name_constraints().ok()??.value;
 
-        let name = canonical_host(name);
-        let matches = |all: &Option<Vec<GeneralSubtree<'_>>>| -> Vec<bool> {
-            all.iter().flatten().filter_map(|subtree| is_within(&name, &subtree.base)).collect()
-        };
-        let permitted = matches(&constraints.value.permitted_subtrees);
-        matches(&constraints.value.excluded_subtrees).contains(&true)
-            || (!permitted.is_empty() && !permitted.contains(&true))
+        names.into_iter().find(|name| {
+            let name = canonical_host(name);
+            let matches = |all: &Option<Vec<GeneralSubtree<'_>>>| -> Vec<bool> {
+                all.iter().flatten().filter_map(|subtree| is_within(&name, &subtree.base)).collect()
+            };
+            let permitted = matches(&constraints.permitted_subtrees);
+            matches(&constraints.excluded_subtrees).contains(&true)
+                || (!permitted.is_empty() && !permitted.contains(&true))
+        })
     }
 }
 

@@ -156,7 +156,9 @@ pub(crate) fn differences(
     let unread = unread_renewals(topology, now).filter(|_| renews_by_age);
     let unread = unread.into_iter().flat_map(|it| it.details).map(|it| it.as_str().to_owned());
     let restarts = cluster.members.iter().filter_map(restart);
-    writes.map(|write| describe(&write)).chain(restarts).chain(unread).collect()
+    let strays = TlsSide::BOTH.into_iter().find_map(|side| issuer_rules::stray(&cluster, side));
+    let strays = strays.map(|refusal| refusal.message.as_str().to_owned());
+    writes.map(|write| describe(&write)).chain(restarts).chain(unread).chain(strays).collect()
 }
 
 /// Returns the files that the `tls` section manages for an existing member, and that the probe has not looked for.

@@ -122,7 +122,9 @@ impl Signer {
             .ok_or("the result is unreadable")?;
         let own = Certificate { following: new.chain(&self.certificate), ..own };
         let chain = self.certificate.with_chain_from(&self.certificate.following);
-        match new.names.iter().find(|name| chain.all().any(|ca| ca.forbids_name(name))) {
+        let names = || new.names.iter().map(String::as_str);
+        let forbidden = chain.all().find_map(|ca| ca.forbidden_name(names()));
+        match forbidden {
             Some(name) => Err(format!("the CA's name constraints do not allow `{name}`").into()),
             None => Ok(own),
         }

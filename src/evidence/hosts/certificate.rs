@@ -134,12 +134,15 @@ impl Certificate {
 
     /// Whether both are certificates of one CA. A CA that is renewed keeps its subject and its key.
     pub(crate) fn is_same_ca(&self, other: &Self) -> bool {
-        self.subject.name == other.subject.name
-            && match self.public_key().zip(other.public_key()) {
-                Some((own, others)) => own == others,
-                // Earlier releases have recorded only the id of the key.
-                None => !self.subject.is_unlike(&other.subject),
-            }
+        if self.subject.name != other.subject.name {
+            return false;
+        }
+        // Earlier releases have recorded only the id of the key.
+        if self.der.is_empty() || other.der.is_empty() {
+            return !self.subject.is_unlike(&other.subject);
+        }
+        self.der == other.der
+            || self.public_key().is_some_and(|key| Some(key) == other.public_key())
     }
 
     fn public_key(&self) -> Option<Vec<u8>> {

@@ -64,8 +64,14 @@ impl PreflightChecker<'_> {
             return Vec::new();
         }
 
+        // A member that leaves does not follow the changes of `tls`.
+        let writes_cas = self.plan.topology.tls.is_some() && self.plan.provisions_new_hosts();
+        let stays = |member: &LiveMember| {
+            self.hosts.of_member(member.id).is_some_and(|site| site.entry.is_some())
+        };
         let running = self.plan.base.members.iter().filter(|member| member.health.may_run());
         let peers: Vec<_> = running
+            .filter(|member| !writes_cas || stays(member))
             .flat_map(|member| {
                 let restart = self.last_start_of(&self.plan.name(member)).filter(|it| !it.is_new());
                 [self.present(member), restart.and_then(|job| self.started(job))]

@@ -239,6 +239,66 @@ fn a_ca_below_a_trusted_root_cannot_be_dropped() {
 }
 
 #[test]
+fn a_root_cannot_be_dropped_while_the_hosts_list_a_ca_below_it() {
+    let (own, company) = (root("own"), root("company"));
+    let mut bed = Bed::with_tls("m1 m2 m3", &[&own]);
+    bed.put(CA, &[&own, &company, &Issued::new(ca("apps"), Some(&company))]);
+    let apart = "peer: { ca: f0, caKey: key }";
+    bed.set_tls(apart, &[&[&own], &[&company]]);
+    bed.apply_trust();
+    bed.set_tls(apart, &[&[&own]]);
+    bed.assert_refuses("E0375", "CN=apps");
+}
+
+#[test]
+fn of_two_copies_of_a_ca_the_valid_one_is_trusted() {
+    let (own, apps) = (root("own"), root("apps"));
+    let old = Issued::for_key(dated(ca("apps"), NOW - 9 * DAY, NOW - DAY), apps.key.clone(), None);
+    let mut bed = Bed::with_tls("m1 m2 m3", &[&own]);
+    bed.set_tls("", &[&[&own], &[&old, &apps]]);
+    bed.apply_trust();
+    assert_eq!(bed.host(1).certificate_at(CA), Some(&parsed(&[&own, &apps])));
+}
+
+#[test]
+fn a_server_certificate_is_replaced_only_if_the_file_names_its_ca() {
+    let (own, web) = (root("own"), root("web"));
+    let mut bed = Bed::with_tls("m1 m2 m3", &[&own]);
+    let names = ["10.0.0.1", "10.0.0.2", "10.0.0.3", "balancer.test"];
+    bed.put(SERVER, &[&Issued::new(leaf("member", &names), Some(&web))]);
+    bed.assert_refuses("E0361", "is from CN=web, which the file does not list");
+
+    bed.set_tls("", &[&[&own], &[&web]]);
+    assert_says(
+        &bed.apply_trust(),
+        "is from another CA: CN=member for 10.0.0.1, 10.0.0.2, 10.0.0.3 and balancer.test",
+    );
+}
+
+#[test]
+fn a_lost_certificate_gets_the_names_that_its_peers_share() {
+    let own = root("own");
+    let mut bed = Bed::with_tls("m1 m2 m3", &[&own]);
+    bed.issue_all(&[&own], &["balancer.test"], (NOW - DAY, NOW + 300 * DAY));
+    bed.host(2).readiness.files.insert(SERVER.into(), FileState::Missing);
+    let plan = bed.repair(false).unwrap();
+    let [write] = plan.tls_writes() else { panic!("{}", shown(&plan)) };
+    assert!(write.certificate().unwrap().names.contains("balancer.test"));
+}
+
+#[test]
+fn an_expired_intermediate_is_replaced_below_the_same_root() {
+    let company = root("company");
+    let old = Issued::new(dated(ca("old"), NOW - 900 * DAY, NOW - DAY), Some(&company));
+    let mut bed = Bed::with_tls("m1 m2 m3", &[&old, &company]);
+    bed.put(CA, &[&company]);
+    bed.put(PEER_CA, &[&company]);
+    bed.set_tls("", &[&[&Issued::new(ca("new"), Some(&company))], &[&company]]);
+    let plan = bed.repair(false).unwrap();
+    assert!(plan.applyable && plan.tls_writes().len() == 6, "{}", shown(&plan));
+}
+
+#[test]
 fn a_name_goes_only_if_an_apply_has_seen_it_in_the_file() {
     let own = root("own");
     let mut bed = Bed::with_tls("m1 m2 m3", &[&own]);

@@ -116,9 +116,7 @@ impl ClusterTls<'_> {
         begins_a_cluster: bool,
     ) -> Vec<TlsWrite> {
         let write = |file: CaFile<'_>| {
-            // A member that leaves has not followed the file's changes.
-            let models = if self.members.is_empty() { &self.leaving } else { &self.members };
-            let alike = models.iter().flat_map(CaFile::all_of);
+            let alike = self.models().iter().flat_map(CaFile::all_of);
             let alike = alike.filter(|other| !other.sides.is_disjoint(&file.sides));
             let of_peers: Vec<_> = alike.flat_map(|other| other.after(writes)).collect();
 
@@ -168,10 +166,15 @@ impl ClusterTls<'_> {
         let dates = Trust { cas: Vec::new(), now: self.now() };
         let is_stuck = file.sides.iter().any(|side| file.member.trusts_only_expired(*side));
 
+        // A bundle may have a CA's old certificate beside the renewed one.
+        let best_copy = |ca: &Certificate| {
+            let copies = wanted.iter().copied().filter(|copy| copy.is_same_ca(ca));
+            copies.max_by_key(|copy| (!dates.is_out_of_date(copy), copy.expires))
+        };
+
         let mut cas = Vec::new();
         for own in &present {
-            let copies = wanted.iter().filter(|ca| ca.is_same_ca(own));
-            match copies.max_by_key(|ca| (!dates.is_out_of_date(ca), ca.expires)) {
+            match best_copy(own) {
                 Some(copy) if present.iter().any(|it| it.der == copy.der) => cas.push(own.clone()),
                 Some(copy) if dates.is_out_of_date(copy) => cas.push(own.clone()),
                 Some(copy) => cas.push(copy.alone()),
@@ -180,7 +183,7 @@ impl ClusterTls<'_> {
                 None => cas.push(own.clone()),
             }
         }
-        for ca in wanted {
+        for ca in wanted.iter().filter_map(|ca| best_copy(ca)) {
             if !(Trust { cas: cas.iter().collect(), now: self.now() }).includes(ca) {
                 cas.push(ca.alone());
             }

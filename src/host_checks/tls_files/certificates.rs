@@ -40,13 +40,14 @@ impl ClusterTls<'_> {
         member: &MemberTls<'_>,
         file: &CertificateFile,
     ) -> Option<NewCertificate> {
-        let peers = if member.is_new { self.certificates_of_peers(file) } else { Vec::new() };
-        let wanted = self.wanted_names(member, file, &peers);
-        let reason = self.reason_to_issue(member, file, &wanted)?;
-
         // Anybody can make a certificate, so only one from the file's CAs vouches for its subject, names and key.
         let old = member.facts.certificate_at(&file.path);
         let old = old.filter(|old| self.vouches_for(member, old, file));
+        let is_first = member.is_new || old.is_none();
+        let peers = if is_first { self.certificates_of_peers(file) } else { Vec::new() };
+        let wanted = self.wanted_names(member, file, &peers);
+        let reason = self.reason_to_issue(member, file, &wanted)?;
+
         let key = match self.certificate_of_key(member, file) {
             Some(holder) => CertifiedKey::Kept(holder.der.clone()),
             None if needs_rsa(member) => CertifiedKey::NewRsa,
@@ -60,7 +61,7 @@ impl ClusterTls<'_> {
         // etcd checks the address of a peer only if its certificate has names, so the marker must not be the first.
         if file.sides().contains(&TlsSide::Peers)
             && !names.is_empty()
-            && !issuer.all().any(|ca| ca.forbids_name(MEMBER_MARKER))
+            && issuer.all().all(|ca| ca.forbidden_name([MEMBER_MARKER]).is_none())
         {
             names.insert(MEMBER_MARKER.to_owned());
         }
@@ -119,7 +120,7 @@ impl ClusterTls<'_> {
         if file.serves(TlsSide::Clients) {
             needed.extend(hosts_of(&member.entry.client_urls));
             needed.extend(self.listed_names());
-            dropped = self.dropped_names();
+            dropped = self.dropped_names(member);
         }
         if file.serves(TlsSide::Peers) {
             needed.extend(hosts_of(&member.entry.peer_urls));
@@ -151,7 +152,7 @@ impl ClusterTls<'_> {
 
     /// Returns the certificates that the other members have for the same usage.
     fn certificates_of_peers(&self, file: &CertificateFile) -> Vec<&Certificate> {
-        let all = self.members.iter().filter_map(|peer| {
+        let all = self.models().iter().filter_map(|peer| {
             let own = peer.facts.certificate_at(&file.usages.first()?.path(peer, "CERT_FILE")?)?;
             self.vouches_for(peer, own, file).then_some(own)
         });
@@ -162,7 +163,7 @@ impl ClusterTls<'_> {
     /// every member.
     fn shared_names(&self, peers: &[&Certificate]) -> Vec<String> {
         let is_of_member = |name: &str| {
-            self.members.iter().any(|MemberTls { entry, facts, .. }| {
+            self.peers().any(|MemberTls { entry, facts, .. }| {
                 let mut advertised = hosts_of(&entry.peer_urls)
                     .chain([entry.name.to_string(), facts.machine.name.clone()]);
                 let mut addresses = facts.machine.addresses.values().flatten();

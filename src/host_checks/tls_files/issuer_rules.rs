@@ -30,7 +30,7 @@ pub(super) fn findings(
     for side in TlsSide::BOTH {
         let writes: Vec<_> = writes.iter().filter(|it| it.sides.contains(&side)).collect();
         let rules = IssuerRules { cluster, side, ca: &cluster.authorities.of(side).issuer, writes };
-        findings.extend(rules.stray().map(|it| unless_waiting(it, can_wait)));
+        findings.extend(stray(cluster, side).map(|it| unless_waiting(it, can_wait)));
         let of_ca =
             rules.expired().or_else(|| rules.not_yet_valid()).or_else(|| rules.restricted());
         findings.extend(of_ca.or_else(|| rules.expiring()));
@@ -46,6 +46,23 @@ fn short_lifetime(cluster: &ClusterTls<'_>) -> Option<Finding> {
             .detail("only `apply` renews certificates, so clients would soon be locked out")
             .help("write at least `1d`; `m` means minutes, so six months are `180d`")
     })
+}
+
+/// A second CA in `ca` would be trusted without a stage of its own, or else ignored.
+pub(super) fn stray(cluster: &ClusterTls<'_>, side: TlsSide) -> Option<Finding> {
+    let authorities = cluster.authorities.of(side);
+    let (own, stray) =
+        (&authorities.issuer.subject.name, &authorities.strays.first()?.subject.name);
+    let (path, section) = (cluster.tls.authority(side).ca, cluster.tls.section(side));
+    let help = format!(
+        "keep only the signing CA and its chain there, and list any other in `{section}.trust`"
+    );
+    Some(
+        Code::CannotIssue
+            .refusal(format!("`{path}` has `{stray}`, which is not in the chain of `{own}`"))
+            .detail("a chain begins with the CA that signs, and each further CA has issued an earlier one")
+            .help(help),
+    )
 }
 
 /// One file cannot hold the certificates of two CAs.
@@ -82,22 +99,6 @@ impl IssuerRules<'_> {
 
     fn issues(&self) -> bool {
         self.writes.iter().any(|write| write.certificate().is_some())
-    }
-
-    /// A second CA in `ca` would be trusted without a stage of its own, or else ignored.
-    fn stray(&self) -> Option<Finding> {
-        let stray = &self.cluster.authorities.of(self.side).strays.first()?.subject.name;
-        let (path, section) = (self.cluster.tls.authority(self.side).ca, self.section());
-        let own = &self.ca.subject.name;
-        let help = format!(
-            "keep only the signing CA and its chain there, and list any other in `{section}.trust`"
-        );
-        Some(
-            Code::CannotIssue
-                .refusal(format!("`{path}` has `{stray}`, which is not in the chain of `{own}`"))
-                .detail("a chain begins with the CA that signs, and each further CA has issued an earlier one")
-                .help(help),
-        )
     }
 
     fn expired(&self) -> Option<Finding> {

@@ -145,6 +145,12 @@ impl<'a> ClusterTls<'a> {
         self.members.iter().chain(&self.leaving)
     }
 
+    /// Returns the members that a new one takes after. Those that leave do not follow the file's changes, so they count only
+    /// if none stays.
+    pub(super) fn models(&self) -> &[MemberTls<'a>] {
+        if self.members.is_empty() { &self.leaving } else { &self.members }
+    }
+
     /// The time by which dates are judged.
     pub(super) fn now(&self) -> Option<i64> {
         self.clocks.map(|clocks| clocks.median)

@@ -49,9 +49,11 @@ impl ClusterTls<'_> {
             self.is_when(|Clocks { median, latest, .. }| it.expires < latest.min(median + window))
         };
         let unsent: Vec<_> = issuer.intermediates().filter(|ca| !old.is_sent_with(ca)).collect();
-        let sends_expired = old.following.iter().any(|sent| {
-            has_expired(sent) && unsent.iter().any(|ca| ca.is_same_ca(sent) && !has_expired(ca))
-        });
+        let is_replaced = |sent: &Certificate| {
+            unsent.iter().any(|ca| ca.is_same_ca(sent) && !has_expired(ca))
+                || (old.is_issued_by(sent) && !sent.is_same_ca(issuer))
+        };
+        let sends_expired = old.following.iter().any(|sent| has_expired(sent) && is_replaced(sent));
         let is_dropped = |name: &String| names.dropped.contains(&canonical_host(name));
 
         let reasons = [

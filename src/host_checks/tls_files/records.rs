@@ -64,7 +64,7 @@ fn of_names(
         Some(new) => new.names.iter().collect(),
         None => member.facts.certificate_at(&path)?.names.iter().collect(),
     };
-    let listed = &cluster.listed_names() | &cluster.dropped_names();
+    let listed = &cluster.listed_names() | &cluster.dropped_names(member);
     let names = present.into_iter().map(|name| canonical_host(name));
     let names = names.filter(|name| listed.contains(name)).collect();
     Some(TlsRecord { path, authorities: BTreeSet::new(), names })
@@ -76,10 +76,13 @@ impl ClusterTls<'_> {
         self.tls.names.iter().map(|name| canonical_host(name)).collect()
     }
 
-    /// The names that an earlier apply has taken from `tls.names`, and that are no longer there.
-    pub(super) fn dropped_names(&self) -> BTreeSet<String> {
-        let records = self.records(TlsSide::Clients, "CERT_FILE");
-        let recorded: BTreeSet<_> = records.into_iter().flat_map(|it| it.names.clone()).collect();
+    /// The names that an earlier apply has taken from `tls.names`, and that are no longer there. The host of a new
+    /// `member` may have a certificate and a record from before the others dropped them.
+    pub(super) fn dropped_names(&self, member: &MemberTls<'_>) -> BTreeSet<String> {
+        let path = member.path(TlsSide::Clients, "CERT_FILE");
+        let own = path.and_then(|path| member.facts.tls_records.get(&path));
+        let records = self.records(TlsSide::Clients, "CERT_FILE").into_iter().chain(own);
+        let recorded: BTreeSet<_> = records.flat_map(|it| it.names.clone()).collect();
         &recorded - &self.listed_names()
     }
 }

@@ -10,7 +10,7 @@ use crate::base::finding::{Code, Finding};
 use crate::base::help::{HintPremise, HintTask};
 use crate::base::text::listed;
 use crate::base::url::{Url, Urls};
-use crate::evidence::hosts::{Certificate, MemberSites, NewAuthorities, TlsWrite};
+use crate::evidence::hosts::{Certificate, MemberSites, NewAuthorities, ReasonToIssue, TlsWrite};
 use crate::host_checks::tls_files::members::{ClusterTls, MemberTls};
 use crate::topology::TlsSide;
 
@@ -27,7 +27,8 @@ pub(super) fn findings(
         let refusal = change
             .untrusted_issuer()
             .or_else(|| change.of_kubernetes(hosts))
-            .or_else(|| change.dropped_too_early());
+            .or_else(|| change.dropped_too_early())
+            .or_else(|| change.unnamed_server_ca());
         findings.extend(refusal);
         findings.extend(change.what_clients_need().filter(|_| side == TlsSide::Clients));
     }
@@ -113,7 +114,8 @@ impl SideChange<'_> {
         let member = self.cluster.peers().find(rejects)?;
         let (section, name) = (self.cluster.tls.section(self.side), &self.issuer().subject.name);
         let of_old = |old: &Certificate| {
-            format!("the certificate of {} is from `{}`", member.name(), old.issuer.name)
+            let other = if old.issuer.name == *name { "another CA with the subject " } else { "" };
+            format!("the certificate of {} is from {other}`{}`", member.name(), old.issuer.name)
         };
         let rotate = format!(
             "to rotate the CA, keep the present one there, and first apply the file with the new one in `{section}.trust`"
@@ -130,6 +132,35 @@ impl SideChange<'_> {
             refusal = refusal.help("if the peers have a CA of their own, name it in `tls.peer`");
         }
         Some(refusal)
+    }
+
+    /// Refuses to replace a working server certificate from a CA that the file does not name. Clients may trust only that CA.
+    fn unnamed_server_ca(&self) -> Option<Finding> {
+        let authorities = self.cluster.authorities.of(self.side);
+        let is_replaced = |member: &&MemberTls<'_>| {
+            let mut own = self.writes.iter().filter(|write| member.owns(write));
+            own.any(|write| write.reason() == Some(ReasonToIssue::OtherIssuer))
+                && !member.trusts_only_expired(self.side)
+        };
+        let members = self.cluster.members.iter().filter(|_| self.side == TlsSide::Clients);
+        let (member, old) = members.filter(is_replaced).find_map(|member| {
+            let own = member.present_port(self.side).certificate(KeyPurpose::Server)?.content;
+            (!authorities.have_signed(own)).then_some((member.name(), &own.issuer.name))
+        })?;
+
+        let new = &self.issuer().subject.name;
+        let keep =
+            format!("to keep it, name `{old}` in `tls.ca`, and the clients' CA in `tls.trust`");
+        let rotate = format!(
+            "to replace it, make every client trust `{new}`, and list `{old}` in `tls.trust` for one apply"
+        );
+        Some(
+            Code::SkippedTlsStage
+                .refusal(format!("the server certificate of {member} is from `{old}`, which the file does not list"))
+                .detail("clients that trust only that CA would reject the new certificate")
+                .help(HintPremise::Mistake.say(keep))
+                .help(HintTask::KeepOldCa.say(rotate)),
+        )
     }
 
     /// Refuses a CA file that rejects a certificate which a member has now, or all that its present one accepts.

@@ -51,14 +51,18 @@ impl<'a> TrustRules<'a> {
     fn unlisted(&self, side: TlsSide) -> Option<Finding> {
         let cluster = self.cluster;
         let recorded = cluster.recorded(side);
-        let listed_cas = cluster.wanted(side).into_iter().chain(&recorded);
-        let known = Trust { cas: listed_cas.collect(), now: cluster.now() };
+        let wanted = Trust { cas: cluster.wanted(side), now: cluster.now() };
 
         let (file, unlisted) = self.files(side).find_map(|file| {
             let present = file.present();
             let all = present.iter().map(|ca| ca.with_chain_from(&present));
             let mut unlisted: Vec<_> = all.collect();
-            unlisted.retain(|ca| !known.clone().includes(ca) && !known.clone().is_out_of_date(ca));
+            // A CA below one that the file drops would stay, and go on letting its clients in.
+            unlisted.retain(|ca| {
+                !wanted.clone().includes(ca)
+                    && !wanted.clone().is_out_of_date(ca)
+                    && recorded.iter().all(|old| !old.is_same_ca(ca))
+            });
             (!unlisted.is_empty()).then_some((file, unlisted))
         })?;
 

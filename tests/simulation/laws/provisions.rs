@@ -153,7 +153,11 @@ impl Judge {
         for side in Side::BOTH {
             let (files, wanted) =
                 (host.tls_files(side), Authorities::of(&plan.topology, side).unwrap());
-            let has_cas = |trusted| admitted_by(trusted) == admitted_by(&wanted.trusted());
+            // A repair or a renewal keeps a CA that is somebody else's, and says so.
+            let has_cas = |trusted: &BTreeSet<Ca>| {
+                let kept = trusted.iter().filter(|_| output.warns_with("W0375")).copied();
+                admitted_by(trusted) == admitted_by(&kept.chain(wanted.trusted()).collect())
+            };
             self.matches(
                 has_cas(&files.trusted) && has_cas(&process.trusted[side as usize]),
                 "a member trusts other CAs",
