@@ -139,7 +139,7 @@ impl<'a> ClusterApply<'a> {
         if matches!(self.input, ApplyInput::File(request) if request.reads_hosts(&wanted.file)) {
             machines.log_in_ahead();
         }
-        let cluster = args.connection.cluster(Some(wanted), console).await?;
+        let cluster = args.connection.cluster_to_change(Some(wanted), console).await?;
         let flags = EvidenceFlags { is_for_apply: true, skips_hashes: args.no_verify };
         let mut terminal = Terminal::new(self);
 

@@ -49,6 +49,11 @@ pub(crate) struct ConnectionFlags {
     user: Option<String>,
 }
 
+fn with_overrides(mut why: Finding, wanted: Option<&LoadedTopology>, console: Console) -> Finding {
+    Overrides::new(wanted, console).name_in([&mut why]);
+    why
+}
+
 impl ConnectionFlags {
     /// Creates a client for the command's cluster, through an ssh gateway if the topology file asks for ssh access. No
     /// connection is made yet, unless a certificate must be read from a host.
@@ -57,10 +62,18 @@ impl ConnectionFlags {
         wanted: Option<&LoadedTopology>,
         console: Console,
     ) -> Result<Cluster, Finding> {
-        self.client(wanted, console).await.map_err(|mut why| {
-            Overrides::new(wanted, console).name_in([&mut why]);
-            why
-        })
+        let cluster = self.cluster_to_change(wanted, console).await?;
+        cluster.check_not_rejected().map_err(|why| with_overrides(why, wanted, console))?;
+        Ok(cluster)
+    }
+
+    /// Like [`cluster`](Self::cluster), but also returns a client that the members reject, if `tls` may repair that.
+    pub(super) async fn cluster_to_change(
+        &self,
+        wanted: Option<&LoadedTopology>,
+        console: Console,
+    ) -> Result<Cluster, Finding> {
+        self.client(wanted, console).await.map_err(|why| with_overrides(why, wanted, console))
     }
 
     async fn client(

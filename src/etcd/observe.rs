@@ -39,6 +39,7 @@ impl Cluster {
     /// may show more after a [`Disturbance::Election`](crate::cluster::observation::Disturbance::Election) or a
     /// *not yet* error.
     pub async fn look(&self) -> Result<Observation, Vec<Finding>> {
+        self.check_not_rejected()?;
         let observed_at = now();
         let Settings { endpoints, members, cluster, .. } = &self.settings;
         let mut urls: BTreeSet<Url> = self.endpoints().into_iter().collect();

@@ -19,6 +19,16 @@ impl Cluster {
         Self { credentials: source, ..self }
     }
 
+    /// Marks a client that has no certificate which the members accept. It serves a run that repairs the certificates.
+    pub(crate) fn rejected_for(self, why: Finding) -> Self {
+        self.state().rejection = Some(why);
+        self
+    }
+
+    pub(crate) fn check_not_rejected(&self) -> Result<(), Finding> {
+        self.state().rejection.clone().map_or(Ok(()), Err)
+    }
+
     pub(super) fn credential_source(&self) -> Option<Arc<dyn CredentialSource>> {
         self.credentials.clone()
     }
@@ -42,6 +52,8 @@ impl Cluster {
     /// Closes this client's connections, and makes later ones as `other` does.
     pub(crate) fn take_connections(&self, other: &Self) {
         *self.connector.lock().unwrap_or_else(PoisonError::into_inner) = other.connector();
-        self.state().connections.clear();
+        let mut state = self.state();
+        state.connections.clear();
+        state.rejection = None;
     }
 }

@@ -16,7 +16,7 @@ use crate::evidence::originals::{ManagedSettings, StartOriginals};
 use crate::evidence::restored_data::RestoreMarker;
 use crate::plan::host_names::with_addresses;
 use crate::plan::purpose::PlanPurpose;
-use crate::plan::start_settings::NewCluster;
+use crate::plan::requirements::NewCluster;
 use crate::plan::{Plan, Step};
 use crate::topology::{MemberSpec, SettingsPolicy, Topology};
 

@@ -128,6 +128,14 @@ pub(crate) enum DefaultsScope {
     BareHosts,
 }
 
+/// What decides the defaults of a new cluster, besides a member's entry and its host.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct NewCluster {
+    pub(crate) scope: DefaultsScope,
+    /// Whether etcdplan issues the first certificates. Those from a `prepare` hook may lack the members' marker.
+    pub(crate) issues_certificates: bool,
+}
+
 /// How the hosts are rebooted.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]

@@ -30,13 +30,12 @@ use crate::evidence::secret_values;
 use crate::evidence::settings_record::SettingsBase;
 use crate::plan::diff::pair::kept;
 use crate::plan::job::Job;
-use crate::plan::requirements::DefaultsScope;
+use crate::plan::requirements::{DefaultsScope, NewCluster};
 use crate::topology::{MemberSpec, Topology};
 use std::collections::BTreeMap;
 
 pub(crate) use inheritance::SettingsSource;
 pub(crate) use listeners::{LISTENERS, urls};
-pub(crate) use new_cluster_defaults::NewCluster;
 pub(crate) use renaming::HostRenaming;
 pub(crate) use resolution::keeps_originals;
 

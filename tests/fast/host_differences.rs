@@ -82,12 +82,17 @@ impl Cluster {
 }
 
 #[test]
-fn a_healthy_cluster_gets_no_note() {
+fn a_healthy_cluster_gets_only_the_note_on_its_peer_port() {
     let mut cluster = Cluster::healthy();
     cluster.host = json!({ "env": { QUOTA: "4294967296" } });
-    assert_eq!(cluster.told(), "");
+    let told = cluster.told();
+    let heads: Vec<_> = told.lines().filter(|line| !line.starts_with(' ')).collect();
+    assert_eq!(
+        heads,
+        ["Warning W0745: the peer port of h1, h2 and h3 accepts the certificates of clients"]
+    );
     // As after `chown`.
-    assert_eq!(cluster.with_changed_ca("inode", 60).told(), "");
+    assert_eq!(cluster.with_changed_ca("inode", 60).told(), told);
 }
 
 #[test]

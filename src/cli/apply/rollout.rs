@@ -351,7 +351,7 @@ impl SurveyedCluster {
         console: Console,
     ) -> Result<Self, Vec<Finding>> {
         let wanted = file.wanted()?;
-        let cluster = &connection.cluster(Some(wanted), console).await?;
+        let cluster = &connection.cluster_to_change(Some(wanted), console).await?;
         let machines = &mut wanted.machines(console);
 
         let flags = EvidenceFlags { is_for_apply, skips_hashes: false };

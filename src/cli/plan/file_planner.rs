@@ -65,7 +65,7 @@ impl<'a> FilePlanner<'a> {
         if request.reads_hosts(&wanted.file) {
             machines.log_in_ahead();
         }
-        let cluster = args.connection.cluster(Some(wanted), console).await?;
+        let cluster = args.connection.cluster_to_change(Some(wanted), console).await?;
         let flags = EvidenceFlags::default();
         let patience = wanted.topology.policy.step_timeout.0;
         let (plan, _) =

@@ -44,13 +44,15 @@ struct HostCredentials {
 enum NoCredentials {
     /// Some hosts answer, and none of those has a member.
     AllHostsAreBare(Finding),
+    /// Some hosts have a member, and no certificate that it accepts.
+    Rejected(Finding),
     Other(Finding),
 }
 
 impl From<NoCredentials> for Finding {
-    fn from(
-        (NoCredentials::AllHostsAreBare(why) | NoCredentials::Other(why)): NoCredentials,
-    ) -> Self {
+    fn from(failure: NoCredentials) -> Self {
+        use NoCredentials::{AllHostsAreBare, Other, Rejected};
+        let (AllHostsAreBare(why) | Rejected(why) | Other(why)) = failure;
         why
     }
 }
@@ -99,6 +101,10 @@ impl SshGateway {
             {
                 source.gateway.client(source.settings.clone(), PemFiles::default())?
             }
+            Err(NoCredentials::Rejected(why)) if topology.tls.is_some() => source
+                .gateway
+                .client(source.settings.clone(), PemFiles::default())?
+                .rejected_for(why),
             read => read?,
         };
         Ok(cluster.with_credentials_from(Some(Arc::new(source))))
@@ -206,8 +212,11 @@ impl SshGateway {
         }
         let why = Code::NoCertificateFromHost.error("no host provides a client certificate");
         let why = with_way_out(why.with_causes(failures));
-        let are_bare = members.is_empty() && !spare.is_empty();
-        Err(if are_bare { NoCredentials::AllHostsAreBare(why) } else { NoCredentials::Other(why) })
+        Err(match (members.is_empty(), spare.is_empty()) {
+            (false, _) => NoCredentials::Rejected(why),
+            (true, false) => NoCredentials::AllHostsAreBare(why),
+            (true, true) => NoCredentials::Other(why),
+        })
     }
 
     /// Adds a member's `present` client URLs to the endpoints, if none of them is among the `known` ones.

@@ -56,8 +56,8 @@ use crate::evidence::hosts::client_ports::new_client_urls;
 use crate::evidence::hosts::{
     ApiServer, DataState, HostFacts, HostReport, MemberSites, ProbeScope, Relocation,
 };
-use crate::plan::requirements::DefaultsScope;
-use crate::plan::start_settings::{NewCluster, SettingsSource, StartSettings, data_dir, wal_dir};
+use crate::plan::requirements::{DefaultsScope, NewCluster};
+use crate::plan::start_settings::{SettingsSource, StartSettings, data_dir, wal_dir};
 use crate::storage::add_histories;
 use crate::topology::{MemberSpec, Topology};
 

@@ -9,7 +9,8 @@ use crate::host_checks::preflight::open_peer_port;
 use crate::host_checks::start_obstacles::{StartContext, StartTrigger};
 use crate::plan::job::{Job, JobKind};
 use crate::plan::requirements::DefaultsScope::{AnyHosts, BareHosts};
-use crate::plan::start_settings::{NewCluster, SettingsSource, StartSettings};
+use crate::plan::requirements::NewCluster;
+use crate::plan::start_settings::{SettingsSource, StartSettings};
 
 const MARKER: &str = "PEER_CERT_ALLOWED_HOSTNAME";
 const RETENTION: &str = "AUTO_COMPACTION_RETENTION";

@@ -229,6 +229,7 @@ fn a_ca_below_a_trusted_root_cannot_be_dropped() {
     let mut bed = Bed::with_tls("m1 m2 m3", &[&own]);
     bed.set_tls("", &[&[&own], &[&company], &[&apps]]);
     bed.apply_trust();
+    assert_eq!(bed.host(1).certificate_at(CA), Some(&parsed(&[&own, &company, &apps])));
     bed.set_tls("", &[&[&own], &[&company]]);
     bed.assert_refuses(
         "E0377",
@@ -296,6 +297,17 @@ fn an_expired_intermediate_is_replaced_below_the_same_root() {
     bed.set_tls("", &[&[&Issued::new(ca("new"), Some(&company))], &[&company]]);
     let plan = bed.repair(false).unwrap();
     assert!(plan.applyable && plan.tls_writes().len() == 6, "{}", shown(&plan));
+}
+
+#[test]
+fn one_slow_clock_blocks_no_repair() {
+    let own = Issued::new(dated(ca("own"), NOW - 9 * DAY, NOW + 900 * DAY), None);
+    let mut bed = Bed::with_tls("m1 m2 m3", &[&own]);
+    bed.host(3).readiness.time = Some(NOW - 30 * DAY);
+    assert!(bed.repair(false).is_none());
+    bed.host(2).readiness.files.insert(SERVER.into(), FileState::Missing);
+    let plan = bed.repair(false).unwrap();
+    assert!(plan.applyable && plan.tls_writes().len() == 1, "{}", shown(&plan));
 }
 
 #[test]

@@ -183,8 +183,15 @@ impl ClusterTls<'_> {
                 None => cas.push(own.clone()),
             }
         }
+        // Members send their chain, so a CA above the issuer is enough. The clients of a CA in `trust` may send none.
+        let in_trust = || file.sides.iter().flat_map(|side| &self.authorities.of(*side).trusted);
         for ca in wanted.iter().filter_map(|ca| best_copy(ca)) {
-            if !(Trust { cas: cas.iter().collect(), now: self.now() }).includes(ca) {
+            let is_present = if in_trust().any(|it| it.is_same_ca(ca)) {
+                cas.iter().any(|it| it.is_same_ca(ca))
+            } else {
+                Trust { cas: cas.iter().collect(), now: self.now() }.includes(ca)
+            };
+            if !is_present {
                 cas.push(ca.alone());
             }
         }

@@ -121,13 +121,22 @@ impl IssuerRules<'_> {
         Some(if is_stuck { refusal.help(apply.unchecked()) } else { refusal })
     }
 
-    /// A CA that was created on a machine whose clock is ahead has not begun on the hosts.
+    /// A CA that was created on a machine whose clock is ahead has not begun on the hosts. One slow clock does not stop a CA
+    /// that is in use already, because its host loses nothing more.
     fn not_yet_valid(&self) -> Option<Finding> {
-        let (Certificate { subject, begins, .. }, now) = (self.ca, self.cluster.clocks?.earliest);
+        let (Certificate { subject, begins, .. }, clocks) = (self.ca, self.cluster.clocks?);
+        let is_in_use = self.cluster.peers().any(|member| {
+            let own = member.present_port(self.side).certificate(KeyPurpose::Server);
+            own.is_some_and(|own| own.content.is_issued_by(self.ca))
+        });
+        let now = if is_in_use { clocks.median } else { clocks.earliest };
+        let slow = self.cluster.peers().find(|member| member.facts.readiness.time == Some(now));
+        let host =
+            slow.map_or("a member's host".to_owned(), |it| format!("`{}`", it.entry.address()));
         (self.issues() && now < *begins).then(|| {
             Code::CannotIssue
                 .refusal(format!("the CA `{}` is not valid before {}", subject.name, date(*begins)))
-                .detail(format!("the clock of a member's host shows {}", date(now)))
+                .detail(format!("the clock of {host} shows {}", date(now)))
                 .help(
                     HintTask::CorrectClocks
                         .say("correct the clock that is wrong, or wait until then"),

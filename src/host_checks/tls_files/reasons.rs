@@ -54,12 +54,16 @@ impl ClusterTls<'_> {
                 || (old.is_issued_by(sent) && !sent.is_same_ca(issuer))
         };
         let sends_expired = old.following.iter().any(|sent| has_expired(sent) && is_replaced(sent));
+        // No certificate satisfies a clock that is behind the CA's start.
+        let is_too_early = |Clocks { earliest, median, .. }| {
+            median < old.begins || (issuer.begins..old.begins).contains(&earliest)
+        };
         let is_dropped = |name: &String| names.dropped.contains(&canonical_host(name));
 
         let reasons = [
             (ReasonToIssue::OtherKey, file.has_other_key(member)),
             (ReasonToIssue::Expired, has_expired(old)),
-            (ReasonToIssue::NotYetValid, self.is_when(|clocks| clocks.earliest < old.begins)),
+            (ReasonToIssue::NotYetValid, self.is_when(is_too_early)),
             (ReasonToIssue::ExpiredChain, sends_expired),
             (ReasonToIssue::Untrusted, self.is_untrusted(member, file, old)),
             (ReasonToIssue::LacksUsage, file.purposes(member).any(|it| !it.is_allowed_by(old))),

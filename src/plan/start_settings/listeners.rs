@@ -3,12 +3,11 @@
 
 use std::collections::BTreeSet;
 
-use crate::base::url::{Url, Urls};
+use crate::base::url::{Scheme, Url, Urls};
 use crate::cluster::member::Health;
 use crate::etcd_config::{SettingName, SettingValues};
 use crate::evidence::hosts::{HostFacts, covers, has_other_scheme};
 use crate::plan::job::Job;
-use crate::plan::start_settings::new_cluster_defaults::without_plain;
 
 /// Every setting that makes etcd listen.
 pub(crate) const LISTENERS: [SettingName; 4] = [
@@ -21,6 +20,29 @@ pub(crate) const LISTENERS: [SettingName; 4] = [
 /// Parses the comma-separated URLs in a setting.
 pub(crate) fn urls(values: &SettingValues, key: &SettingName) -> Urls {
     Urls::from_setting(values.get(key).map_or("", String::as_str))
+}
+
+pub(super) fn is_plain(url: &Url) -> bool {
+    !url.is_https() && !url.as_str().starts_with("unixs:")
+}
+
+/// Returns a host's peer or client listeners without the plain ones that the file does not list. One on loopback stays,
+/// with https.
+fn without_plain(present: &Urls, listed: &Urls) -> Urls {
+    let mut kept = Vec::new();
+    for url in present {
+        let next = if !is_plain(url) || listed.iter().any(|it| covers(it, url)) {
+            url.clone()
+        } else if !url.is_socket() && url.is_loopback() {
+            url.with_scheme(Scheme::Https)
+        } else {
+            continue;
+        };
+        if !kept.contains(&next) {
+            kept.push(next);
+        }
+    }
+    kept.into_iter().collect()
 }
 
 /// The peer and client listen URLs that the member of a job will start with.

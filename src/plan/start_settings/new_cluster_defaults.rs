@@ -1,10 +1,11 @@
 //! What the first members of a new cluster get, unless the file says otherwise: ports that are closed to strangers, and
 //! auto-compaction. Later members inherit these settings like any other.
 
-use crate::base::url::{Scheme, Url, Urls};
+use crate::base::url::Urls;
 use crate::etcd_config::{MemberSettings, SettingName, SettingValues};
-use crate::evidence::hosts::{HostFacts, Supervisor, covers, variables};
-use crate::plan::requirements::DefaultsScope;
+use crate::evidence::hosts::{HostFacts, Supervisor, variables};
+use crate::plan::requirements::NewCluster;
+use crate::plan::start_settings::listeners::is_plain;
 use crate::plan::start_settings::tls_defaults::{self, MEMBER_MARKER};
 use crate::plan::start_settings::urls;
 use crate::topology::{MemberSpec, TlsSide};
@@ -17,14 +18,6 @@ const ALLOWED_CN: &str = "ETCD_PEER_CERT_ALLOWED_CN";
 
 const HTTP_LISTENERS: &str = "ETCD_LISTEN_CLIENT_HTTP_URLS";
 const METRICS_LISTENERS: &str = "ETCD_LISTEN_METRICS_URLS";
-
-/// What decides the defaults of a new cluster, besides a member's entry and its host.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct NewCluster {
-    pub(crate) scope: DefaultsScope,
-    /// Whether etcdplan issues the first certificates. Those from a `prepare` hook may lack the members' marker.
-    pub(crate) issues_certificates: bool,
-}
 
 impl NewCluster {
     /// Returns the settings to add to the `present` ones of a start. An empty value removes a setting.
@@ -49,25 +42,6 @@ impl NewCluster {
         added.retain(|key, _| !named.contains_key(key));
         added
     }
-}
-
-/// Returns a host's peer or client listeners without the plain ones that the file does not list. One on loopback stays,
-/// with https.
-pub(super) fn without_plain(present: &Urls, listed: &Urls) -> Urls {
-    let mut kept = Vec::new();
-    for url in present {
-        let next = if !is_plain(url) || listed.iter().any(|it| covers(it, url)) {
-            url.clone()
-        } else if !url.is_socket() && url.is_loopback() {
-            url.with_scheme(Scheme::Https)
-        } else {
-            continue;
-        };
-        if !kept.contains(&next) {
-            kept.push(next);
-        }
-    }
-    kept.into_iter().collect()
 }
 
 /// Without auto-compaction, one key that is overwritten often fills the database. A configuration file needs the mode
@@ -123,10 +97,6 @@ fn without_plain_extras(present: &SettingValues, facts: &HostFacts) -> SettingVa
         }
     }
     changed
-}
-
-fn is_plain(url: &Url) -> bool {
-    !url.is_https() && !url.as_str().starts_with("unixs:")
 }
 
 fn setting(name: &str, value: &str) -> (SettingName, String) {

@@ -52,8 +52,10 @@ impl Progress<'_> {
             restarts.skip(id);
         }
         let cluster = Self { restarts, ..self.clone() }.cluster();
-        // The model does not show a defragmentation.
-        let is_left = !was_applied && plan.has_step(|op| matches!(op, Op::Defragment { .. }));
+        // The model shows neither a defragmentation nor TLS files.
+        let is_left = !was_applied
+            && (plan.has_step(|op| matches!(op, Op::Defragment { .. }))
+                || (plan.steps.is_empty() && !plan.tls_writes().is_empty()));
         let is_done = plan.position(&cluster) == Some(plan.steps.len()) && !is_left;
         if is_done {
             return Ok(cluster);
