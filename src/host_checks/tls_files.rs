@@ -60,7 +60,7 @@ pub(crate) fn review(plan: &Plan, hosts: &MemberSites) -> TlsReview {
 
     let (mut new, leaving) = (new_members(plan, hosts), leaving_members(plan, hosts));
     let cluster = match cluster {
-        Ok(it) => it.without(&new).with_leaving(&leaving).with_renamed_survivor(plan, hosts),
+        Ok(it) => it.without(&new, plan).with_leaving(&leaving).with_renamed_survivor(plan, hosts),
         // Only a new member cannot do without the CAs.
         Err(unread) if new.is_empty() && is_repair(plan) => {
             return TlsReview { findings: vec![unread.into_warning()], ..TlsReview::default() };
@@ -156,9 +156,12 @@ pub(crate) fn differences(
     let unread = unread_renewals(topology, now).filter(|_| renews_by_age);
     let unread = unread.into_iter().flat_map(|it| it.details).map(|it| it.as_str().to_owned());
     let restarts = cluster.members.iter().filter_map(restart);
-    let strays = TlsSide::BOTH.into_iter().find_map(|side| issuer_rules::stray(&cluster, side));
-    let strays = strays.map(|refusal| refusal.message.as_str().to_owned());
-    writes.map(|write| describe(&write)).chain(restarts).chain(unread).chain(strays).collect()
+    // A repair or a renewal goes on despite these.
+    let fault = TlsSide::BOTH.into_iter().find_map(|side| {
+        issuer_rules::stray(&cluster, side).or_else(|| trust_rules::not_dropped(&cluster, side))
+    });
+    let fault = fault.map(|refusal| refusal.message.as_str().to_owned());
+    writes.map(|write| describe(&write)).chain(restarts).chain(unread).chain(fault).collect()
 }
 
 /// Returns the files that the `tls` section manages for an existing member, and that the probe has not looked for.

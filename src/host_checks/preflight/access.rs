@@ -60,18 +60,14 @@ impl PreflightChecker<'_> {
 
     /// Refuses each new member whose CAs differ from those that all its peers have, now and after the plan.
     pub(super) fn of_joining_trust(&self) -> Vec<Finding> {
-        if self.plan.purpose() != PlanPurpose::Change {
+        // `tls` gives a new member the CAs that its peers have after their next start.
+        let writes_cas = self.plan.topology.tls.is_some() && self.plan.provisions_new_hosts();
+        if self.plan.purpose() != PlanPurpose::Change || writes_cas {
             return Vec::new();
         }
 
-        // A member that leaves does not follow the changes of `tls`.
-        let writes_cas = self.plan.topology.tls.is_some() && self.plan.provisions_new_hosts();
-        let stays = |member: &LiveMember| {
-            self.hosts.of_member(member.id).is_some_and(|site| site.entry.is_some())
-        };
         let running = self.plan.base.members.iter().filter(|member| member.health.may_run());
         let peers: Vec<_> = running
-            .filter(|member| !writes_cas || stays(member))
             .flat_map(|member| {
                 let restart = self.last_start_of(&self.plan.name(member)).filter(|it| !it.is_new());
                 [self.present(member), restart.and_then(|job| self.started(job))]

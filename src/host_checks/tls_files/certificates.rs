@@ -154,7 +154,8 @@ impl ClusterTls<'_> {
     fn certificates_of_peers(&self, file: &CertificateFile) -> Vec<&Certificate> {
         let all = self.models().iter().filter_map(|peer| {
             let own = peer.facts.certificate_at(&file.usages.first()?.path(peer, "CERT_FILE")?)?;
-            self.vouches_for(peer, own, file).then_some(own)
+            let is_trusted = || file.sides().iter().any(|it| !peer.trusted_issuers(*it).is_empty());
+            (self.vouches_for(peer, own, file) || is_trusted()).then_some(own)
         });
         all.collect()
     }
@@ -163,7 +164,7 @@ impl ClusterTls<'_> {
     /// every member.
     fn shared_names(&self, peers: &[&Certificate]) -> Vec<String> {
         let is_of_member = |name: &str| {
-            self.peers().any(|MemberTls { entry, facts, .. }| {
+            self.peers().chain(&self.replaced).any(|MemberTls { entry, facts, .. }| {
                 let mut advertised = hosts_of(&entry.peer_urls)
                     .chain([entry.name.to_string(), facts.machine.name.clone()]);
                 let mut addresses = facts.machine.addresses.values().flatten();

@@ -11,6 +11,7 @@ use crate::evidence::hosts::{
 };
 use crate::host_checks::tls_files::authorities::FileAuthorities;
 use crate::plan::job::Job;
+use crate::plan::purpose::PlanPurpose;
 use crate::plan::start_settings::{SettingsSource, StartSettings, tls_defaults};
 use crate::plan::{Plan, Step};
 use crate::topology::{MemberSpec, Tls, TlsSide, Topology};
@@ -38,6 +39,8 @@ pub(super) struct ClusterTls<'a> {
     pub members: Vec<MemberTls<'a>>,
     /// The members that the file no longer has. Until they are removed, the others need their votes.
     pub leaving: Vec<MemberTls<'a>>,
+    /// The members whose place a new one takes on the same host, as in a restore.
+    pub replaced: Vec<MemberTls<'a>>,
 }
 
 /// Returns the members that the plan starts without data. On a host where the old member still runs, the files are that
@@ -111,12 +114,17 @@ impl<'a> ClusterTls<'a> {
             authorities,
             members,
             leaving: Vec::new(),
+            replaced: Vec::new(),
         }))
     }
 
-    /// Leaves out the members whose place a `new` one takes.
-    pub(super) fn without(mut self, new: &[MemberTls<'_>]) -> Self {
-        self.members.retain(|old| new.iter().all(|it| it.entry.name != old.entry.name));
+    /// Leaves out the members whose place a `new` one takes. A new cluster takes nothing from them.
+    pub(super) fn without(mut self, new: &[MemberTls<'_>], plan: &Plan) -> Self {
+        let is_replaced = |old: &mut MemberTls<'a>| new.iter().any(|it| it.name() == old.name());
+        self.replaced = self.members.extract_if(.., is_replaced).collect();
+        if plan.purpose() == PlanPurpose::Bootstrap {
+            self.replaced.clear();
+        }
         self
     }
 
@@ -145,10 +153,11 @@ impl<'a> ClusterTls<'a> {
         self.members.iter().chain(&self.leaving)
     }
 
-    /// Returns the members that a new one takes after. Those that leave do not follow the file's changes, so they count only
-    /// if none stays.
+    /// Returns the members that a new one takes after. Those that go do not follow the file's changes, so they count only if
+    /// none stays.
     pub(super) fn models(&self) -> &[MemberTls<'a>] {
-        if self.members.is_empty() { &self.leaving } else { &self.members }
+        let all = [&self.members, &self.leaving, &self.replaced];
+        all.into_iter().find(|members| !members.is_empty()).unwrap_or(&self.members)
     }
 
     /// The time by which dates are judged.
@@ -169,7 +178,7 @@ impl<'a> ClusterTls<'a> {
             let records = &member.facts.tls_records;
             paths.into_iter().flatten().filter_map(move |path| records.get(&path))
         };
-        self.peers().flat_map(of_member).collect()
+        self.peers().chain(&self.replaced).flat_map(of_member).collect()
     }
 }
 

@@ -28,6 +28,11 @@ pub(super) fn findings(
     all.map(|refusal| if can_wait { as_kept(refusal) } else { refusal }).collect()
 }
 
+/// Finds a CA that the file drops, and that the members' present files still let in.
+pub(super) fn not_dropped(cluster: &ClusterTls<'_>, side: TlsSide) -> Option<Finding> {
+    TrustRules { cluster, writes: &[] }.stays_accepted(side)
+}
+
 /// Turns a refusal into the warning of a plan that goes on. Its hints are for the next plan.
 fn as_kept(refusal: Finding) -> Finding {
     let warning = Code::UnlistedCaIsKept.warning(refusal.message).details(refusal.details);

@@ -122,14 +122,16 @@ impl Judge {
         let of_any = peers().flatten().collect();
         self.check_gains(change, new.difference(&of_any), "a new member");
 
-        // Each member has an address of its own.
-        let is_address =
-            |it: &&Caller| matches!(it, Caller::Dialing(name) if !name.ends_with(".example"));
-        self.check_losses(
-            change,
-            of_all.difference(new).filter(|it| !is_address(it)),
-            "a new member",
-        );
+        // Each member has an address of its own, and nobody dials a new cluster by a name that its file lacks.
+        let is_new_cluster = change.plan.purpose() == PlanPurpose::Bootstrap;
+        let has_clients = |caller: &&Caller| match caller {
+            Caller::Dialing(_) if is_new_cluster => {
+                named_in(change.plan, change.side).contains(caller)
+            }
+            Caller::Dialing(name) => name.ends_with(".example"),
+            _ => true,
+        };
+        self.check_losses(change, of_all.difference(new).filter(has_clients), "a new member");
     }
 
     fn check_gains<'c>(

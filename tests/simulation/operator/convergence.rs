@@ -54,7 +54,11 @@ impl Life {
             && members(&self.world).all(|(_, host)| host.process.is_some());
         let leaves_drift = matches!(command, Command::Apply(flags) if flags.has(Switch::NoRefresh));
         if is_change && is_complete && all_run && !announces_more && !leaves_drift {
-            self.require(is_empty, "the plan after an apply is not empty");
+            // A repair or a renewal keeps a CA that the file omits, and only the next plan insists on a decision.
+            let asks_about_ca =
+                output.warns_with("W0375") && next.findings.iter().any(|it| it.code == "E0375");
+            let is_settled = next.steps.is_empty() && (next.applyable || asks_about_ca);
+            self.require(is_settled, "the plan after an apply is not empty");
         }
         if self.site.provisions && is_empty && !runs_hook {
             self.check_renewals(&next);
