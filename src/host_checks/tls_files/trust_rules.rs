@@ -48,7 +48,7 @@ struct TrustRules<'a> {
 
 impl<'a> TrustRules<'a> {
     fn files(&self, side: TlsSide) -> impl Iterator<Item = CaFile<'a>> + use<'a> {
-        let all = self.cluster.members.iter().flat_map(CaFile::all_of);
+        let all = self.cluster.models().iter().flat_map(CaFile::all_of);
         all.filter(move |file| file.sides.contains(&side))
     }
 
