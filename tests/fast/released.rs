@@ -112,13 +112,15 @@ fn with_pinned_ids() -> impl Iterator<Item = Release> {
 /// The plans of 6e237da that change or remove a recorded value, other than a secret's. Their ids lack the old value.
 const CHANGE_A_RECORDED_VALUE: [&str; 2] = ["settings-changed", "settings-removed"];
 
-/// The plans that are refused today: those of v1 files whose settings are not on record, and one under a new name.
-const NOW_REFUSED: [(&str, &str); 5] = [
+/// The plans that are refused today: those of v1 files whose settings are not on record, one under a new name, and one that
+/// drops a CA which is not on record.
+const NOW_REFUSED: [(&str, &str); 6] = [
     ("exec", "E0216"),
     ("withheld", "E0216"),
     ("extends", "E0216"),
     ("uncompared", "E0216"),
     ("renamed", "E0549"),
+    ("untrusting", "E0375"),
 ];
 
 #[derive(Clone, Copy, Debug)]
@@ -405,8 +407,12 @@ fn plans_are_shown_as_they_were_saved() {
             assert!(text.contains(&letters(words.as_str().unwrap())), "{file:?} lacks {words}");
         }
         let graph = shown("dot");
-        let nodes = graph.lines().filter(|line| line.contains("[ label") && !line.contains("->"));
-        assert_eq!(nodes.count(), steps.len());
+        let heads = graph.lines().filter_map(|line| Some(line.split_once("[ label")?.0));
+        let provided =
+            ["installs", "tls"].map(|it| saved["hosts"][it].as_array().map_or(0, Vec::len));
+        let is_unread = |line: &&str| line.contains("unless that host has");
+        let others = provided.iter().sum::<usize>() + graph.lines().filter(is_unread).count();
+        assert_eq!(heads.filter(|it| !it.contains("->")).count(), steps.len() + others, "{file:?}");
         assert!(shown("html").contains(saved["planID"].as_str().unwrap()));
     }
 }

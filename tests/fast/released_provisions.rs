@@ -55,7 +55,7 @@ fn a_reviewed_change_of_certificates_keeps_its_id() {
         let review = comment.review(comment.files().next().unwrap().0);
         let shown = review.shown.unwrap();
         assert!(shown.footprint.is_some() && review.is_done == is_done, "{name}");
-        assert_eq!(plan["changeID"], shown.id.to_string(), "{name}");
+        assert_eq!(plan["changeID"], *shown.id, "{name}");
     }
 }
 

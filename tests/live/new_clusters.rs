@@ -125,6 +125,6 @@ fn a_cluster_with_two_learners_is_recovered() {
     stage.kill(&["m2", "m3", "m4", "m5"]);
     fs::remove_dir_all(stage.folder.path().join("hosts/m3")).unwrap();
     assert!(stage.run("recover -f test.yaml --lost m3 -o back.json", 0).contains("W0487"));
-    stage.run("apply back.json --yes", 0);
+    assert!(stage.run("apply back.json --yes", 5).contains("E0464"));
     assert_eq!(etcdctl(&stage, 3, "get key --print-value-only"), "9\n");
 }

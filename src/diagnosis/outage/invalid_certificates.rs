@@ -23,7 +23,7 @@ impl<'a> OutageContext<'a> {
         &self,
         faults: &mut HostFaults<'a>,
     ) -> Option<(Incident, HostFaults<'a>)> {
-        let file = Some(self.file.topology).filter(|_| self.file.exists && !faults.is_empty())?;
+        let file = (self.file.exists && !faults.is_empty()).then_some(self.file.topology)?;
         let hosts = MemberSites(self.reports.iter().map(|report| report.site.clone()).collect());
         let has_expired_ca = tls_files::has_expired_ca(file, &hosts);
         let live = self.live.cloned().unwrap_or_default();

@@ -7,7 +7,7 @@ use crate::base::finding::{Code, Finding};
 use crate::base::url::Url;
 use crate::cluster::member::Role;
 use crate::cluster::observation::{LiveMember, Observation};
-use crate::evidence::hosts::{MemberSites, PeerReachability, advertised_client_urls};
+use crate::evidence::hosts::{HostFacts, MemberSites, PeerReachability, advertised_client_urls};
 use crate::topology::{MemberSpec, Topology};
 
 /// Returns the URLs at which other hosts should reach an entry's client port.
@@ -49,7 +49,7 @@ impl MemberSites {
     pub(crate) fn have_open_client_port(&self) -> bool {
         self.0.iter().any(|site| {
             let settings = site.facts().ok().filter(|facts| facts.process.is_some());
-            let settings = settings.and_then(|facts| facts.settings_in_use()).unwrap_or_default();
+            let settings = settings.and_then(HostFacts::settings_in_use).unwrap_or_default();
             advertised_client_urls(&settings).iter().any(|url| {
                 self.attempts(url, &site.host).any(|(_, how)| *how == PeerReachability::Connected)
             })

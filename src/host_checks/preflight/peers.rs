@@ -3,6 +3,8 @@
 use super::PreflightChecker;
 use crate::access::port::CaSource;
 use crate::cluster::member::Health;
+use crate::cluster::observation::LiveMember;
+use crate::cluster::op::Op;
 use crate::evidence::hosts::{HostReadiness, MemberSite};
 use crate::host_checks::start_obstacles::PeerWithSettings;
 use crate::plan::job::Job;
@@ -28,7 +30,7 @@ impl PreflightChecker<'_> {
         sites.filter_map(|site| Some(&site.facts().ok()?.readiness)).collect()
     }
 
-    /// Returns the other members that run now and will still run when this job starts. Those that an earlier step
+    /// Returns the other members that run now and will still be members when this job starts. Those that an earlier step
     /// restarts have their new settings.
     pub(super) fn peers_at(&self, job: &Job) -> Vec<PeerWithSettings<'_>> {
         let is_change = self.plan.purpose() == PlanPurpose::Change;
@@ -36,7 +38,11 @@ impl PreflightChecker<'_> {
             self.plan.base.members.iter().filter(|member| is_change && member.health.may_run());
         let others =
             running.filter(|member| job.live.as_ref().is_none_or(|own| own.id != member.id));
-        let peers = others.filter_map(|member| {
+        let is_removed = |member: &&LiveMember| {
+            let mut earlier = self.plan.steps.iter().filter(|step| Some(step.id) < job.step);
+            earlier.any(|step| *step.op() == Op::Remove && step.member_id == Some(member.id))
+        };
+        let peers = others.filter(|member| !is_removed(member)).filter_map(|member| {
             let earlier = self.jobs.iter().filter(|other| other.step < job.step);
             let mut member_jobs = earlier
                 .filter(|other| other.live.as_ref().is_some_and(|live| live.id == member.id));

@@ -16,8 +16,8 @@ const MARKER: &str = "PEER_CERT_ALLOWED_HOSTNAME";
 const RETENTION: &str = "AUTO_COMPACTION_RETENTION";
 const RESTORE: JobKind = JobKind::Restore { lost: ClusterId::new(1), new: ClusterId::new(2) };
 
-/// m4 is a first member of a cluster with `tls`. Its host has the settings in `had`, and its entry those in `named`.
-fn bed(had: &str, named: &str) -> Bed {
+/// m4 is a first member of a cluster with `tls`. Its host has the settings in `had`, and its entry those in `in_file`.
+fn bed(had: &str, in_file: &str) -> Bed {
     let mut bed = Bed::replacement().with_listeners();
     let tls = serde_json::json!({ "ca": "ca.crt", "caKey": "ca.key" });
     bed.topology.tls = serde_json::from_value(tls).unwrap();
@@ -25,7 +25,7 @@ fn bed(had: &str, named: &str) -> Bed {
     for (key, value) in had.split(' ').filter_map(|it| it.split_once('=')) {
         bed.store(4, &format!("ETCD_{key}"), value);
     }
-    for (key, value) in named.split(' ').filter_map(|it| it.split_once('=')) {
+    for (key, value) in in_file.split(' ').filter_map(|it| it.split_once('=')) {
         bed.ask_for(&format!("ETCD_{key}"), value);
     }
     bed
@@ -47,8 +47,8 @@ fn started<const N: usize>(bed: &Bed, kind: JobKind, names: [&str; N]) -> [Strin
     names.map(|name| values.get(&*format!("ETCD_{name}")).cloned().unwrap_or_default())
 }
 
-fn bootstrapped<const N: usize>(had: &str, named: &str, names: [&str; N]) -> [String; N] {
-    started(&bed(had, named), JobKind::Bootstrap, names)
+fn bootstrapped<const N: usize>(had: &str, in_file: &str, names: [&str; N]) -> [String; N] {
+    started(&bed(had, in_file), JobKind::Bootstrap, names)
 }
 
 /// Returns the code of the finding about the peer port, if any.
@@ -99,8 +99,8 @@ fn only_the_plain_listeners_of_the_file_stay() {
     assert_eq!(bootstrapped(had, "", names), [peers, clients, "", ""]);
 
     let metrics = "http://10.0.0.4:9379";
-    let named = format!("LISTEN_METRICS_URLS={metrics}");
-    assert_eq!(bootstrapped(had, &named, names), [peers, clients, "", metrics]);
+    let in_file = format!("LISTEN_METRICS_URLS={metrics}");
+    assert_eq!(bootstrapped(had, &in_file, names), [peers, clients, "", metrics]);
 
     let mut plain = bed("", "");
     plain.topology.members[2].client_urls = Urls::from_setting("http://10.0.0.4:2379");
@@ -113,7 +113,7 @@ fn only_the_plain_listeners_of_the_file_stay() {
 #[test]
 fn the_file_or_the_host_may_decide_otherwise() {
     let marker = "member.etcdplan.invalid";
-    for (had, named, expected) in [
+    for (had, in_file, expected) in [
         ("", "", ["periodic", "1h", marker]),
         ("AUTO_COMPACTION_MODE=revision", "", ["periodic", "1h", marker]),
         ("AUTO_COMPACTION_RETENTION=0", "", ["", "0", marker]),
@@ -125,9 +125,9 @@ fn the_file_or_the_host_may_decide_otherwise() {
         ("", "PEER_CERT_ALLOWED_HOSTNAME=", ["periodic", "1h", ""]),
     ] {
         let names = ["AUTO_COMPACTION_MODE", RETENTION, MARKER];
-        assert_eq!(bootstrapped(had, named, names), expected, "{had} {named}");
-        let bed = bed(had, named);
-        assert_eq!(about_peer_port(&bed, &job(&bed, JobKind::Bootstrap)), None, "{had} {named}");
+        assert_eq!(bootstrapped(had, in_file, names), expected, "{had} {in_file}");
+        let bed = bed(had, in_file);
+        assert_eq!(about_peer_port(&bed, &job(&bed, JobKind::Bootstrap)), None, "{had} {in_file}");
     }
 }
 

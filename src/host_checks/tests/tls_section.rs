@@ -171,7 +171,7 @@ fn a_chain_is_sent_and_not_trusted() {
     let plan = bed.apply_trust();
     assert_says(&plan, "lacks the CA's current chain");
     assert_says(&plan, "gets the renewed certificate of CN=etcd");
-    assert!(plan.hosts.unwrap().access.is_empty());
+    assert_eq!(plan.hosts.unwrap().access, []);
 
     bed.set_tls("", &[&[&renewed, &root("other")], &[&apps]]);
     bed.assert_refuses("E0362", "CN=other, which is not in the chain of CN=etcd");

@@ -101,7 +101,7 @@ impl ClusterTls<'_> {
     /// Returns the CA files of an existing member that differ from the topology file.
     pub(super) fn ca_writes(&self, member: &MemberTls<'_>) -> Vec<TlsWrite> {
         let write = |file: CaFile<'_>| {
-            let cas = self.edited(&file, file.present());
+            let cas = self.edited(&file, &file.present());
             file.write(&cas)
         };
         CaFile::all_of(member).into_iter().filter_map(write).collect()
@@ -122,9 +122,9 @@ impl ClusterTls<'_> {
 
             let cas = match (of_peers.is_empty(), self.members.is_empty()) {
                 (false, false) => distinct(&of_peers),
-                (false, true) => self.edited(&file, distinct(&of_peers)),
-                (true, _) if begins_a_cluster => self.edited(&file, Vec::new()),
-                (true, _) => self.edited(&file, file.present()),
+                (false, true) => self.edited(&file, &distinct(&of_peers)),
+                (true, _) if begins_a_cluster => self.edited(&file, &[]),
+                (true, _) => self.edited(&file, &file.present()),
             };
             file.write(&cas)
         };
@@ -160,7 +160,7 @@ impl ClusterTls<'_> {
     }
 
     /// Returns these `present` CAs of a file with the changes that the topology file asks for.
-    fn edited(&self, file: &CaFile<'_>, present: Vec<Certificate>) -> Vec<Certificate> {
+    fn edited(&self, file: &CaFile<'_>, present: &[Certificate]) -> Vec<Certificate> {
         let wanted: Vec<_> = file.sides.iter().flat_map(|side| self.wanted(*side)).collect();
         let recorded: Vec<_> = file.sides.iter().flat_map(|side| self.recorded(*side)).collect();
         let dates = Trust { cas: Vec::new(), now: self.now() };
@@ -173,7 +173,7 @@ impl ClusterTls<'_> {
         };
 
         let mut cas = Vec::new();
-        for own in &present {
+        for own in present {
             match best_copy(own) {
                 Some(copy) if present.iter().any(|it| it.der == copy.der) => cas.push(own.clone()),
                 Some(copy) if dates.is_out_of_date(copy) => cas.push(own.clone()),

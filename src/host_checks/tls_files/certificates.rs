@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::access::chain::KeyPurpose;
+use crate::access::port::Port;
 use crate::base::url::{canonical_host, is_localhost};
 use crate::etcd_config::SettingName;
 use crate::evidence::hosts::{
@@ -142,7 +143,7 @@ impl ClusterTls<'_> {
         let old = member.facts.certificate_at(&file.path);
         let demands = |peer: &MemberTls<'_>| {
             let ports = [peer.present_port(TlsSide::Peers), peer.next_port(TlsSide::Peers)];
-            ports.into_iter().filter_map(|port| port.allowed_names()).any(|allowed| {
+            ports.into_iter().filter_map(Port::allowed_names).any(|allowed| {
                 allowed.each().any(|name| name == MEMBER_MARKER)
                     && old.is_none_or(|old| !allowed.fit(old))
             })

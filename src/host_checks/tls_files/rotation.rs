@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 
 use crate::access::chain::{KeyPurpose, Trust};
+use crate::access::port::Port;
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{HintPremise, HintTask};
 use crate::base::text::listed;
@@ -107,7 +108,7 @@ impl SideChange<'_> {
             }
             let mut all = [member.present_port(self.side), member.next_port(self.side)]
                 .into_iter()
-                .filter_map(|port| port.trust());
+                .filter_map(Port::trust);
             let is_unloaded = old.is_some() && member.facts.unloaded_authority().is_some();
             all.any(|trust| is_unloaded || !trust.admits(self.issuer()))
         };

@@ -29,12 +29,12 @@ pub(super) fn stages(rng: &mut Rng) -> Vec<Stage> {
     for _ in 0..rng.u8(..3) {
         match rng.u8(..8) {
             0..4 => {
-                stages.rotate(Side::Clients, ca_file(rng, &["old", "new", "new", "sibling+root"]))
+                stages.rotate(Side::Clients, ca_file(rng, &["old", "new", "new", "sibling+root"]));
             }
             4 => stages.separate_peers(ca_file(rng, &["peer", "peer", "new", "sibling"])),
             5 => stages.add(|it| it.tls.renew()),
             _ => {
-                stages.trust_for_a_while(ca_file(rng, &["foreign", "foreign+new", "sibling+root"]))
+                stages.trust_for_a_while(ca_file(rng, &["foreign", "foreign+new", "sibling+root"]));
             }
         }
     }

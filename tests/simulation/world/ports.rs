@@ -6,6 +6,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use etcdplan::internal::Url;
+
 use crate::story::Ca;
 use crate::world::authorities::{LONG_AGO, Usage};
 use crate::world::certificates::{Certificate, Side};
@@ -143,7 +145,7 @@ impl<'a> Port<'a> {
     fn listeners(self) -> impl Iterator<Item = &'a str> {
         let all: Vec<_> = match self.side {
             Side::Clients => self.settings.client_listeners().collect(),
-            Side::Peers => self.settings.peer_urls.iter().map(|url| url.as_str()).collect(),
+            Side::Peers => self.settings.peer_urls.iter().map(Url::as_str).collect(),
         };
         all.into_iter()
     }

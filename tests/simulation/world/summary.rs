@@ -4,7 +4,7 @@ use std::fmt;
 use std::time::Duration;
 
 use crate::world::certificates::{DAY, date};
-use crate::world::{Host, World};
+use crate::world::{Host, Settings, World};
 
 impl fmt::Display for World {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -31,7 +31,7 @@ impl fmt::Display for Host {
                 own.issuer, files.trusted
             )?;
         }
-        for listener in self.stored.iter().flat_map(|it| it.client_listeners()) {
+        for listener in self.stored.iter().flat_map(Settings::client_listeners) {
             write!(f, ", {listener}")?;
         }
         if let Some(process) = &self.process {

@@ -112,7 +112,7 @@ impl HostInventory<'_> {
     ) -> Result<(), Finding> {
         use ReadinessQuestion::{
             Account, Architecture, Dependents, Doubt, FileSystems, Images, Links, Mentions,
-            NextBoot, PublicKey, Reach, Restorer, Space, Tools, TrialStart, Validation,
+            NextBoot, Reach, Restorer, Space, Tools, TrialStart, Validation,
         };
 
         let values = wanted.effective(facts);
@@ -135,18 +135,8 @@ impl HostInventory<'_> {
         questions.extend(of_program);
         questions.extend(applicable([(Tools, of_tools.clone()), (Validation, validation)]));
         let paths = file_questions(facts, &values);
-        for (path, question) in &paths {
-            questions.push((ReadinessQuestion::File(path.clone()), question.clone()));
-        }
-        let ca_files = facts.ca_files_of_process();
-        for path in &ca_files {
-            questions
-                .push((ReadinessQuestion::Replaced(path.clone()), question("replaced", [path])));
-        }
         let pairs = key_pairs(&values, &facts.supervisor);
-        for (_, key) in &pairs {
-            questions.push((PublicKey(key.clone()), question("public_key", [key])));
-        }
+        questions.extend(about_files(facts, &paths, pairs.iter().map(|(_, key)| key)));
         questions
             .extend(applicable([(ReadinessQuestion::Selinux, selinux::of_start(facts, &values))]));
 
@@ -396,6 +386,22 @@ fn file_questions(facts: &HostFacts, values: &SettingValues) -> BTreeMap<String,
         paths.entry(path).or_insert_with_key(|path| question("readable", [path, "as-root"]));
     }
     paths
+}
+
+/// Asks about the files at these `paths`, the CA files that were replaced under the process, and the public parts of `keys`.
+fn about_files<'k>(
+    facts: &HostFacts,
+    paths: &BTreeMap<String, String>,
+    keys: impl Iterator<Item = &'k String>,
+) -> Vec<(ReadinessQuestion, String)> {
+    use ReadinessQuestion::{File, PublicKey, Replaced};
+
+    let ca_files = facts.ca_files_of_process();
+    let files = paths.iter().map(|(path, question)| (File(path.clone()), question.clone()));
+    let replaced =
+        ca_files.iter().map(|path| (Replaced(path.clone()), question("replaced", [path])));
+    let keys = keys.map(|key| (PublicKey(key.clone()), question("public_key", [key])));
+    files.chain(replaced).chain(keys).collect()
 }
 
 /// Builds the probe command that selects the account that etcd runs as, for the commands after it.
