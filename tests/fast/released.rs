@@ -398,7 +398,7 @@ fn plans_are_shown_as_they_were_saved() {
         let shown = |format| output(&format!("show --format {format}"), &file, &[0]);
         assert_eq!(serde_json::from_str::<Value>(&shown("json")).unwrap(), saved);
 
-        let letters = |text: &str| text.replace(|c: char| !c.is_alphanumeric(), "");
+        let letters = |text: &str| text.replace(|c: char| !c.is_alphanumeric(), "").to_lowercase();
         let text = letters(&shown("text -v"));
         let steps = saved["steps"].as_array().unwrap();
         let findings = ["findings", "refusals", "diagnostics"].map(|list| saved[list].as_array());

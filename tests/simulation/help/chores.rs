@@ -150,7 +150,14 @@ impl Life {
                 let host = self.world.host(host);
                 (host.installed, host.is_installed_by_hook) = (minor, false);
             }
-            Chore::SetUp(host) => self.world.host(host).set_up(self.file.minor),
+            Chore::SetUp(host) => {
+                // The CA file is copied from the members.
+                let of_members =
+                    crate::laws::members(&self.world).map(|it| it.1.has_other_ca).min();
+                let host = self.world.host(host);
+                host.set_up(self.file.minor);
+                host.has_other_ca |= of_members == Some(true);
+            }
             Chore::PutCaBack(host) => self.world.host(host).has_other_ca = false,
             Chore::StopForGood(host) => {
                 let host = self.world.host(host);
