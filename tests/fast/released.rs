@@ -398,13 +398,15 @@ fn plans_are_shown_as_they_were_saved() {
         let shown = |format| output(&format!("show --format {format}"), &file, &[0]);
         assert_eq!(serde_json::from_str::<Value>(&shown("json")).unwrap(), saved);
 
-        let letters = |text: &str| text.replace(|c: char| !c.is_alphanumeric(), "").to_lowercase();
+        let letters = |text: &str| text.replace(|c: char| !c.is_alphanumeric(), "");
         let text = letters(&shown("text -v"));
         let steps = saved["steps"].as_array().unwrap();
         let findings = ["findings", "refusals", "diagnostics"].map(|list| saved[list].as_array());
         let messages = findings.into_iter().flatten().flatten().map(|it| &it["message"]);
         for words in steps.iter().map(|step| &step["reason"]).chain(messages) {
-            assert!(text.contains(&letters(words.as_str().unwrap())), "{file:?} lacks {words}");
+            // One note lists all deferred checks.
+            let words = words.as_str().unwrap().trim_start_matches("not checked until `apply`: ");
+            assert!(text.contains(&letters(words)), "{file:?} lacks {words}");
         }
         let graph = shown("dot");
         let heads = graph.lines().filter_map(|line| Some(line.split_once("[ label")?.0));
