@@ -1,11 +1,11 @@
-//! Compares three everyday jobs over ssh with a careful operator's script, nearby and from 50 ms away.
+//! Compares four everyday jobs over ssh with a careful operator's script, nearby and from 50 ms away.
 //!
 //! ```sh
 //! cargo bench --bench everyday                          # as root
 //! RTT_MS="0 150" ROUNDS=3 cargo bench --bench everyday  # with these round-trip times to the hosts
 //! MIN_HEALTHY_TIME=10s cargo bench --bench everyday     # with the default wait for canaries, which the script lacks
 //! WRITE_PAUSES=1 RTT_MS=0 cargo bench --bench everyday  # the longest write pause, instead of the duration
-//! JOBS="plan replace" cargo bench --bench everyday      # only these of `setting`, `plan`, `replace` and `leader`
+//! JOBS="plan replace" cargo bench --bench everyday      # only these of `setting`, `plan`, `etcdctl`, `replace` and `leader`
 //! ETCDPLAN_BENCH=PROGRAM cargo bench --bench everyday   # with a different build of etcdplan
 //! ```
 //!
@@ -75,7 +75,7 @@ fn measure() {
     let (jobs, meter): (&[_], Meter) = if env::var_os("WRITE_PAUSES").is_some() {
         (&["setting", "leader"], longest_write_pause)
     } else {
-        (&["setting", "plan", "replace"], duration)
+        (&["setting", "plan", "etcdctl", "replace"], duration)
     };
     for job in jobs.iter().filter(|job| is_selected(job)) {
         let round = |_| (run(job, "manually", meter), run(job, "with_etcdplan", meter));

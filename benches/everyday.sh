@@ -74,6 +74,13 @@ check_and_log_out() {
 plan_with_etcdplan() { "$ETCDPLAN" plan -f bed.yaml --detailed-exitcode; }
 setting_with_etcdplan() { "$ETCDPLAN" apply -f bed.yaml --yes; }
 replace_with_etcdplan() { "$ETCDPLAN" apply -f bed.yaml --yes; }
+etcdctl_with_etcdplan() { "$ETCDPLAN" etcdctl -f bed.yaml -- endpoint status --cluster; }
+
+etcdctl_manually() {
+  local host=10.77.0.1${hosts%% *}
+  ssh -F ssh/config "$host" sudo etcdctl --endpoints "https://$host:2379" --cacert /etc/etcd/ca.crt --cert /etc/etcd/server.crt \
+    --key /etc/etcd/server.key endpoint status --cluster
+}
 
 plan_manually() {
   local readers=()

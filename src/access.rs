@@ -12,6 +12,7 @@
 mod against_etcd;
 pub(crate) mod callers;
 pub(crate) mod chain;
+pub(crate) mod clients;
 #[cfg(test)]
 pub(crate) mod fixture;
 pub(crate) mod listeners;

@@ -9,6 +9,7 @@ pub(crate) mod finding;
 pub(crate) mod help;
 pub(crate) mod input;
 pub mod json;
+pub(crate) mod local_path;
 pub(crate) mod p521;
 pub(crate) mod secret_digest;
 pub(crate) mod spelling;

@@ -14,12 +14,15 @@ pub(crate) mod console;
 mod default_file;
 mod diagnostic;
 mod doctor;
+mod etcdctl;
 mod explain;
 pub(crate) mod file;
 pub(crate) mod fleet;
 mod guesses;
 mod hosts;
+mod init;
 mod invocation;
+mod issue;
 mod journals;
 pub(crate) mod observe;
 mod output;
@@ -128,6 +131,9 @@ fn help(error: &clap::Error, words: &[OsString], console: Console) -> Result<Exi
 
 fn run(command: &CliCommand, console: Console, run_ci: RunCi) -> Result<Exit, Vec<Finding>> {
     match command {
+        CliCommand::Init(args) => init::run(args, console),
+        CliCommand::Issue(args) => issue::run(args, console),
+        CliCommand::Etcdctl(args) => etcdctl::run(args, console),
         CliCommand::Plan(args) => plan::run(args, console),
         CliCommand::Apply(args) => apply::run(args, console),
         CliCommand::Show(args) => show::run(args, console),

@@ -59,6 +59,7 @@ pub use crate::evidence::features::Features;
 pub use crate::evidence::hosts::api_server::{ApiReadiness, ApiServer};
 pub use crate::evidence::hosts::last_start::HostReport;
 pub use crate::evidence::hosts::supervisor::EtcdStarter;
+pub use crate::evidence::hosts::tls_writes::TlsWrite;
 pub use crate::evidence::hosts::{HostSection, MemberSites, ProbeScope};
 pub use crate::evidence::intent::{Intent, LAST_APPLY_KEY, Restarted};
 pub use crate::evidence::key_deletion::KeyDeletion;

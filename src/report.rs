@@ -25,6 +25,7 @@ mod footnotes;
 pub(crate) mod gauges;
 mod host_effects;
 pub(crate) mod html;
+pub(crate) mod init;
 pub(crate) mod integrations;
 pub(crate) mod markdown;
 mod members;

@@ -39,7 +39,8 @@ pub(crate) use alarms_and_elections::{troubles, unfinished_apply};
 pub(crate) use compact_and_disarm::alarm_is_back;
 pub(crate) use evidence::NamedEvidence;
 pub(crate) use known_bugs::{
-    advised_release, of_target as known_bugs_of_target, of_version as known_bugs_of,
+    advised_release, newest_release, of_gateway as known_bug_of_gateway,
+    of_target as known_bugs_of_target, of_version as known_bugs_of,
 };
 pub(crate) use quorum::missed_floor;
 pub(crate) use quota::{NextQuota, QuotaSituation};

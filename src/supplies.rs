@@ -16,6 +16,7 @@ use std::sync::{Arc, PoisonError};
 
 use crate::base::finding::{Code, Finding};
 use crate::base::input::Input;
+use crate::base::local_path::local_path;
 use crate::base::text::Text;
 use crate::base::version::Version;
 use crate::evidence::hosts::Certificate;
@@ -83,7 +84,7 @@ impl Supplies {
                 .get(ca)
                 .and_then(|pem| Certificate::from_pem(pem))
                 .ok_or_else(unread)?;
-            let key = ca_key::read(&self.folder.join(ca_key), ca_key, ask)?;
+            let key = ca_key::read(&local_path(&self.folder, ca_key), ca_key, ask)?;
             Signer::new(certificate, key, tls.lifetime.0).ok_or_else(|| {
                 Code::CannotIssue
                     .refusal(format!("`{ca_key}` is not the key of the CA `{ca}`"))

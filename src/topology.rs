@@ -4,6 +4,7 @@
 //! them, and the rest of the program uses them unchanged.
 
 mod api_version;
+mod clients;
 pub(crate) mod connect;
 mod deserialize;
 pub(crate) mod driver;
@@ -29,7 +30,7 @@ pub(crate) mod uncompared_settings;
 mod validate;
 mod yaml_positions;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -43,6 +44,7 @@ use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::op::DataLocation;
 
 pub(crate) use api_version::is_in as has_api_version;
+pub(crate) use clients::Client;
 pub(crate) use connect::{Connect, SshAccess};
 pub(crate) use driver::{Driver, DriverKind, Exec, Process, Ssh};
 pub(crate) use extends::merged_values;
@@ -56,7 +58,7 @@ pub(crate) use members::{DataPolicy, Host, HostDefaults, MemberSpec, SettingsPol
 pub(crate) use paths::{SharedFiles, is_yaml};
 pub(crate) use policy::{BackupPolicy, MinCanLose, OnFailedJoin, Policy, ZoneSpread};
 pub(crate) use reserved_variables::identity;
-pub(crate) use tls::{Authority, Tls, TlsSide};
+pub(crate) use tls::{Authority, LONGEST_LIFETIME, SHORTEST_LIFETIME, Tls, TlsSide};
 
 /// The desired state of an etcd cluster: its members, and how to reach and change them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -84,6 +86,9 @@ pub struct Topology {
     pub host: HostDefaults,
     /// The members that the cluster should have.
     pub members: Vec<MemberSpec>,
+    /// The applications that must keep their access.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub clients: Vec<Client>,
     /// Safety limits and options for plans.
     #[serde(default)]
     pub policy: Policy,
@@ -121,6 +126,16 @@ impl Topology {
     /// Whether the file has an `install` or a `tls` section.
     pub(crate) const fn provisions(&self) -> bool {
         self.install.is_some() || self.tls.is_some()
+    }
+
+    /// Whether each member's host gets a client certificate for etcd's `root` user.
+    pub(crate) fn has_admin(&self) -> bool {
+        self.tls.as_ref().is_some_and(|tls| tls.admin)
+    }
+
+    /// Returns the PEM text of each client's certificate that could be read, by the client's name.
+    pub(crate) fn client_certificates(&self) -> BTreeMap<String, String> {
+        self.clients.iter().filter_map(|it| Some((it.name.clone(), it.pem.clone()?))).collect()
     }
 
     /// Whether an apply can change the etcd on a member's host, by a hook or from `install.from`.

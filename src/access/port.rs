@@ -110,8 +110,7 @@ impl<'a> Port<'a> {
     }
 
     pub(crate) fn allowed_names(self) -> Option<AllowedNames<'a>> {
-        let mut all = self.side.name_settings().iter().filter(|_| self.demands_certificate());
-        all.find_map(|&setting| Some(AllowedNames { setting, list: self.value(setting)? }))
+        AllowedNames::in_settings(self.side, self.values).filter(|_| self.demands_certificate())
     }
 
     /// Returns the value of one of this side's settings, by the ending of its name.
@@ -132,7 +131,29 @@ impl<'a> Port<'a> {
     }
 }
 
+impl Rejection<'_> {
+    /// Says why the certificate that was `shown` is rejected.
+    pub(super) fn of(&self, shown: &Certificate) -> String {
+        match self {
+            Self::Chain(ChainFault::Untrusted) => {
+                format!("its CA `{}` is not trusted", shown.issuer.name)
+            }
+            Self::Chain(fault) => fault.to_string(),
+            Self::Name(AllowedNames { setting, list }) => {
+                format!("`{setting}` demands the name `{list}`")
+            }
+        }
+    }
+}
+
 impl<'a> AllowedNames<'a> {
+    pub(crate) fn in_settings(side: TlsSide, values: &'a SettingValues) -> Option<Self> {
+        let port = Port::of_settings(side, values);
+        side.name_settings()
+            .iter()
+            .find_map(|&setting| Some(Self { setting, list: port.value(setting)? }))
+    }
+
     pub(crate) fn each(&self) -> impl Iterator<Item = &'a str> + use<'a> {
         self.list.split(',').map(str::trim)
     }

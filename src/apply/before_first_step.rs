@@ -10,6 +10,7 @@ use crate::backend::keys::last_apply;
 use crate::backend::{Etcd, HostOperations};
 use crate::base::finding::{Code, Finding, permit};
 use crate::base::help::Hint;
+use crate::base::help::StockHint;
 use crate::base::text::Text;
 use crate::cluster::member::Name;
 use crate::cluster::op::Op;
@@ -292,7 +293,7 @@ async fn check_rights(plan: &Plan, cluster: &impl Etcd) -> Result<(), Finding> {
     Err(Code::PermissionDenied
         .refusal(format!("etcd would refuse a step to this user: {}", action.doing()))
         .detail(denial)
-        .help("log in as a user with the `root` role"))
+        .help(StockHint::LogInAsRoot))
 }
 
 /// Judges the steps that are left, now that the hosts' quotas are known. Since a plan was saved, its certificates may have

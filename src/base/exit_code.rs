@@ -4,24 +4,25 @@ use crate::base::finding::{Code, Finding, Severity};
 
 /// How a command ended. The codes never change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[repr(u8)]
 pub enum Exit {
     /// Success.
-    Done = 0,
+    Done,
     /// An error, before the cluster was changed. A rollout may have changed earlier clusters.
-    Error = 1,
+    Error,
     /// There are changes; only with `--detailed-exitcode`.
-    Changes = 2,
+    Changes,
     /// A rule refused the command, the cluster is unhealthy, or a complete run did not reach its goal.
-    Refused = 3,
+    Refused,
     /// The saved plan is stale, or the change is not the expected one. That cluster was not changed.
-    Stale = 4,
+    Stale,
     /// Stopped part-way: run again to continue.
-    Partial = 5,
+    Partial,
     /// Wrong usage. clap's own 2 would mean "there are changes".
-    Usage = 64,
+    Usage,
     /// Interrupted before anything was changed.
-    Interrupted = 130,
+    Interrupted,
+    /// The exit code of `etcdctl`, which is passed on.
+    OfEtcdctl(u8),
 }
 
 impl Exit {
@@ -47,9 +48,19 @@ impl Exit {
         }
     }
 
-    #[expect(clippy::as_conversions, reason = "each exit has its number above")]
-    pub(crate) const fn code(self) -> u8 {
-        self as u8
+    /// Returns the number that the process ends with.
+    pub const fn code(self) -> u8 {
+        match self {
+            Self::Done => 0,
+            Self::Error => 1,
+            Self::Changes => 2,
+            Self::Refused => 3,
+            Self::Stale => 4,
+            Self::Partial => 5,
+            Self::Usage => 64,
+            Self::Interrupted => 130,
+            Self::OfEtcdctl(code) => code,
+        }
     }
 
     /// Returns the most severe of several exit codes. Only `Usage`, `Error`, `Refused` and `Changes` count.

@@ -121,6 +121,16 @@ pub(crate) fn shortened(text: &str, bytes: usize) -> String {
     }
 }
 
+/// The rule of [`is_simple_name`], as a hint.
+pub(crate) const SIMPLE_NAME: &str = "use up to 48 letters, digits, dots, dashes and underscores, and begin with a letter or a digit";
+
+/// Whether a name can stand as it is in a file name, a command and the subject of a certificate.
+pub(crate) fn is_simple_name(name: &str) -> bool {
+    name.starts_with(|first: char| first.is_ascii_alphanumeric())
+        && name.len() <= 48
+        && name.chars().all(|it| it.is_ascii_alphanumeric() || "._-".contains(it))
+}
+
 /// Returns the digest of some bytes, as `sha256sum` prints it.
 pub(crate) fn sha256(bytes: &[u8]) -> String {
     let digits: Vec<_> = Sha256::digest(bytes).iter().map(|byte| format!("{byte:02x}")).collect();

@@ -1,8 +1,6 @@
 //! `etcdplan adopt`: writes the topology file of a running cluster.
 
 use std::collections::BTreeSet;
-use std::fs::{self, OpenOptions};
-use std::io::{ErrorKind, Write as _};
 use std::path::Path;
 use std::sync::Arc;
 
@@ -91,7 +89,7 @@ pub(crate) fn adopt(args: &args::AdoptArgs, console: Console) -> Result<Exit, Ve
     if args.force {
         file::replace(path, &text, 0o666)?;
     } else {
-        create(path, &text)?;
+        file::create(path, &text, 0o666)?;
     }
 
     let unseen =
@@ -143,22 +141,6 @@ async fn observe_for_adoption(
 fn recorded_name(record: &SettingsRecord) -> Option<&str> {
     let name = record.cluster_name.as_deref()?;
     (!name.trim().is_empty() && Text::from(name).as_str() == name).then_some(name)
-}
-
-/// Writes a file that must not exist yet.
-fn create(path: &Path, text: &str) -> Result<(), Finding> {
-    let mut options = OpenOptions::new();
-    let written = options.write(true).create_new(true).open(path);
-    // A partial file would block the next attempt.
-    let written = written.and_then(|mut new| {
-        new.write_all(text.as_bytes()).inspect_err(|_| drop(fs::remove_file(path)))
-    });
-
-    written.map_err(|error| {
-        let hint = "`adopt` does not overwrite files: delete it, or choose another name";
-        file::unwritable(path, &error)
-            .details((error.kind() == ErrorKind::AlreadyExists).then_some(hint))
-    })
 }
 
 /// Inspects the hosts at the addresses in the new file. Fails if none can be inspected, because the file's driver would

@@ -4,7 +4,10 @@ mod adopt;
 mod apply;
 mod backup;
 mod doctor;
+mod etcdctl;
 mod hosts;
+mod init;
+mod issue;
 mod observe;
 mod output;
 mod plan;
@@ -28,7 +31,10 @@ pub(crate) use apply::ApplyArgs;
 pub(super) use apply::{ChangeIds, LockMode};
 pub(super) use backup::{BackupArgs, BackupCommand, VerifyArgs};
 pub(super) use doctor::{DoctorArgs, DoctorFormat};
+pub(super) use etcdctl::EtcdctlArgs;
 pub(super) use hosts::{HostFlags, HostLoginFlags};
+pub(super) use init::{InitArgs, address};
+pub(super) use issue::IssueArgs;
 pub(crate) use observe::ObserveArgs;
 pub(crate) use output::PlanOutputFormat;
 pub(super) use output::{OutputFile, OutputFlags};
@@ -43,11 +49,11 @@ const OVERVIEW: &str = cstr!(
     "\
 Terraform's plan and apply for etcd clusters, one safe step at a time.
 
-<bold,green>Start</>   <cyan>etcdplan adopt --from-host HOST -o etcdplan.yaml</>   write the file
-        <cyan>etcdplan plan</>, then <cyan>etcdplan apply</>                 after you edit it
-<bold,green>Jobs</>    upgrade: set <cyan>cluster.version</>     defragment: <cyan>apply --defragment all</>
-        restart: <cyan>apply --restart all</>     restore:    <cyan>apply --backup FILE</>
-
+<bold,green>Start</>   <cyan>etcdplan init NAME ADDRESS...</>, then <cyan>etcdplan apply --bootstrap</>
+        or <cyan>etcdplan adopt --from-host HOST -o etcdplan.yaml</>, then edit and <cyan>apply</>
+<bold,green>Jobs</>    <cyan>apply --restart all</>, <cyan>--defragment all</>, <cyan>--replace NAME</>, <cyan>--backup FILE</>
+<bold,green>Set up</>  <cyan>init</>      Write the topology file and the CA for a new cluster
+        <cyan>adopt</>     Write a topology file from a live cluster
 <bold,green>Change</>  <cyan>plan</>      Show the steps to make the cluster match the topology file
         <cyan>apply</>     Apply a plan, one step at a time
         <cyan>show</>      Show a saved plan, or list and view previous runs
@@ -55,7 +61,8 @@ Terraform's plan and apply for etcd clusters, one safe step at a time.
 <bold,green>Check</>   <cyan>status</>    Show the members, their health, and how many voters can fail
         <cyan>doctor</>    Find out why a cluster is down, slow or running out of space
         <cyan>observe</>   Record the cluster state for use with `plan --live`
-        <cyan>adopt</>     Write a topology file from a live cluster
+<bold,green>Use</>     <cyan>issue</>     Issue a client certificate for an application
+        <cyan>etcdctl</>   Run etcdctl against the cluster
 <bold,green>Rescue</>  <cyan>backup</>    Save a verified copy of the database
         <cyan>recover</>   Plan the recovery of a cluster that lost quorum
         <cyan>inspect</>   Show the IDs and last log index stored in a data directory
@@ -108,6 +115,8 @@ pub(super) struct Cli {
 
 #[derive(Debug, Subcommand)]
 pub(super) enum CliCommand {
+    /// Write the topology file and the CA for a new cluster
+    Init(InitArgs),
     /// Show the steps to make the cluster match the topology file
     Plan(PlanArgs),
     /// Apply a plan, one step at a time
@@ -124,6 +133,10 @@ pub(super) enum CliCommand {
     Observe(ObserveArgs),
     /// Write a topology file from a live cluster
     Adopt(AdoptArgs),
+    /// Issue a client certificate for an application
+    Issue(IssueArgs),
+    /// Run etcdctl against the cluster
+    Etcdctl(EtcdctlArgs),
     /// Save a verified copy of the database
     Backup(BackupArgs),
     /// Plan the recovery of a cluster that lost quorum

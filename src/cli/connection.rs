@@ -11,13 +11,15 @@ use std::sync::Arc;
 
 use clap::{Args, ValueHint};
 
+use crate::access::clients::server_authorities;
 use crate::base::finding::{Code, Finding};
 use crate::base::input::Input;
+use crate::base::local_path::local_path;
 use crate::base::url::{Url, Urls};
 use crate::cli::console::Console;
 use crate::cli::file::{self, LoadedTopology};
 use crate::drivers::{DiscoveredCluster, DiscoveredRoute, SshGateway, needs_credentials};
-use crate::etcd::{Cluster, Password, Settings};
+use crate::etcd::{Cluster, Password, PemFiles, Settings};
 use crate::topology::{Connect, SshAccess};
 
 pub(super) use overrides::Overrides;
@@ -81,13 +83,21 @@ impl ConnectionFlags {
         wanted: Option<&LoadedTopology>,
         console: Console,
     ) -> Result<Cluster, Finding> {
-        let settings = self.settings(wanted)?;
-        let Some(wanted) = wanted.filter(|wanted| wanted.connect.ssh_access().is_needed()) else {
-            return Cluster::new(settings);
-        };
+        let (mut settings, mut files) = (self.settings(wanted)?, PemFiles::default());
+        // Credentials from a host come with the CA that its member has now.
+        let tls = wanted.filter(|it| !self.reads_key(it)).and_then(|wanted| wanted.tls.as_ref());
+        if let Some(tls) =
+            tls.filter(|tls| settings.ca_file.is_none() && !tls.certificates.is_empty())
+        {
+            settings.ca_file = Some(files.add(tls.ca.clone(), server_authorities(tls).as_bytes()));
+        }
 
+        let Some(wanted) = wanted.filter(|wanted| wanted.connect.ssh_access().is_needed()) else {
+            return Cluster::through(None, settings, files);
+        };
         let folder = wanted.folder();
-        Box::pin(SshGateway::connect(&wanted.file, &folder, settings, Arc::new(console))).await
+        Box::pin(SshGateway::connect(&wanted.file, &folder, settings, files, Arc::new(console)))
+            .await
     }
 
     /// Creates a client like [`cluster`](Self::cluster), but also supports `--from-host`.
@@ -111,7 +121,7 @@ impl ConnectionFlags {
             return Ok((cluster, DiscoveredRoute::default()));
         };
 
-        let settings = self.merged(None, Self::etcdctl().only_user())?;
+        let settings = self.login(None)?;
         let discovery =
             SshGateway::discover(host, ssh.settings(), settings, reads_hosts, Arc::new(console));
         let (cluster, route) = Box::pin(discovery).await.map_err(Finding::into_error)?;
@@ -241,7 +251,8 @@ impl ConnectionFlags {
         let Connect { endpoints, ca_file, cert_file, key_file, user, .. } =
             &wanted.topology.connect;
         let path = |path: &Option<String>| {
-            path.as_ref().map(|path| wanted.folder().join(path).to_string_lossy().into_owned())
+            path.as_ref()
+                .map(|path| local_path(&wanted.folder(), path).to_string_lossy().into_owned())
         };
         let members = wanted.topology.members.iter().flat_map(|member| &member.client_urls);
         let members = members.filter(|url| !url.is_socket());
@@ -261,6 +272,18 @@ impl ConnectionFlags {
     fn etcdctl_for(wanted: Option<&LoadedTopology>) -> Self {
         let is_from_host = wanted.is_some_and(|wanted| wanted.connect.ssh_access().credentials);
         if is_from_host { Self::etcdctl().only_user() } else { Self::etcdctl() }
+    }
+
+    /// Reads the credentials from the `ETCDPLAN_*` variables, for a command that has none of these flags.
+    pub(super) fn of_variables() -> Self {
+        let [cacert, cert, key, user] =
+            ["CACERT", "CERT", "KEY", "USER"].map(|it| variable(&format!("ETCDPLAN_{it}")));
+        Self { endpoints: Vec::new(), cacert, cert, key, user }
+    }
+
+    /// Returns the user and its password, for a cluster whose endpoints and certificates come from a host.
+    pub(super) fn login(&self, wanted: Option<&LoadedTopology>) -> Result<Settings, Finding> {
+        self.merged(wanted, Self::etcdctl().only_user())
     }
 
     /// Reads the connection settings from the `ETCDCTL_*` environment variables.
@@ -303,7 +326,7 @@ fn password(wanted: Option<&LoadedTopology>) -> Result<Option<String>, Finding> 
     }
 
     let named = wanted.and_then(|wanted| {
-        Some(wanted.folder().join(wanted.topology.connect.password_file.as_ref()?))
+        Some(local_path(&wanted.folder(), wanted.topology.connect.password_file.as_ref()?))
     });
     let Some(path) = named else { return Ok(variable("ETCDCTL_PASSWORD")) };
     let text = file::text(&path, Input::Credentials)?;

@@ -3,27 +3,31 @@
 //! That file is added as `--file`, so the rest of the program and every printed command see only one form.
 
 use std::env;
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::path::Path;
 
 use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Command, ValueHint, value_parser};
 
 use crate::base::finding::{Code, Finding};
+use crate::base::url::{Url, Urls};
+use crate::cli::file;
+use crate::cli::invocation::FILE_ARGUMENT;
 
-/// The clap id of the positional argument that names the topology file.
-pub(super) const ARGUMENT: &str = "topology";
+/// The default file in the working directory.
+pub(super) const NAME: &str = "etcdplan.yaml";
 
 const ABOUT: &str = "Same as -f [default: $ETCDPLAN_FILE, then ./etcdplan.yaml]";
 
 /// The arguments that disable the default file, because with them the operator may mean a different cluster.
 const OTHER_TARGETS: [&str; 6] = ["file", "files", "plan", "yes", "endpoints", "from_host"];
-const ETCDCTL_TARGETS: [&str; 3] =
-    ["ETCDCTL_ENDPOINTS", "ETCDCTL_ENDPOINT", "ETCDCTL_DISCOVERY_SRV"];
+const TARGET_VARIABLES: [&str; 4] =
+    [ETCDCTL_ENDPOINTS, "ETCDCTL_ENDPOINT", "ETCDCTL_DISCOVERY_SRV", "ETCDPLAN_ENDPOINTS"];
+const ETCDCTL_ENDPOINTS: &str = "ETCDCTL_ENDPOINTS";
 
 /// Adds the positional `FILE` argument to `plan`, `status` and `doctor`.
 pub(super) fn with_argument(command: Command) -> Command {
-    let argument = Arg::new(ARGUMENT).value_name("FILE").value_parser(value_parser!(OsString));
+    let argument = Arg::new(FILE_ARGUMENT).value_name("FILE").value_parser(value_parser!(OsString));
     let argument = argument.value_hint(ValueHint::AnyPath).help_heading(None::<&str>).help(ABOUT);
     match command.get_name() {
         "plan" => {
@@ -45,7 +49,7 @@ pub(super) fn add_to(
     };
     let Some((name, given)) = matches.subcommand() else { return Ok(None) };
 
-    let arguments = values(given, ARGUMENT);
+    let arguments = values(given, FILE_ARGUMENT);
     // Never echo such an argument: it may be `root:secret` without `--user`.
     let is_no_file =
         |it: &OsString| it.as_encoded_bytes().contains(&b':') && !Path::new(it).exists();
@@ -55,32 +59,56 @@ pub(super) fn add_to(
         ));
     }
 
-    let default = (arguments.is_empty() && takes_default(name, given)).then(default).flatten();
+    let default = default().filter(|file| arguments.is_empty() && takes_default(name, given, file));
     let flags = arguments.into_iter().chain(default.clone());
-    let end = words.iter().position(|word| word == "--").unwrap_or(words.len());
+    // All that follows etcdctl's first argument is etcdctl's.
+    let end = match name {
+        "etcdctl" => words.iter().skip(1).position(|word| word == name).map(|place| place + 2),
+        _ => words.iter().position(|word| word == "--"),
+    };
+    let end = end.unwrap_or(words.len());
     words.splice(end..end, flags.map(|file| OsString::from_iter(["--file=".into(), file])));
     Ok(default)
 }
 
-/// Whether the command takes a topology file, and no flag or variable rules out the default one.
-fn takes_default(command: &str, given: &ArgMatches) -> bool {
+/// Whether the command takes a topology file, and no flag or variable rules out the `default` one.
+fn takes_default(command: &str, given: &ArgMatches, default: &OsStr) -> bool {
+    let mut targets = TARGET_VARIABLES.into_iter().filter(|name| variable(name).is_some());
     let takes_file = match command {
-        "plan" | "apply" | "validate" | "status" | "observe" | "recover" => true,
-        "doctor" => values(given, "backup").is_empty(),
-        "backup" => given.subcommand().is_none(),
+        "issue" | "etcdctl" => true,
+        // These need a file, so the variables that `issue` prints must not lead to a dead end.
+        "plan" | "apply" | "validate" | "recover" => {
+            targets.all(|name| name == ETCDCTL_ENDPOINTS && has_those_endpoints(default))
+        }
+        "status" | "observe" => targets.next().is_none(),
+        "doctor" => values(given, "backup").is_empty() && targets.next().is_none(),
+        "backup" => given.subcommand().is_none() && targets.next().is_none(),
         _ => false,
     };
+    takes_file && OTHER_TARGETS.iter().all(|id| values(given, id).is_empty())
+}
 
-    takes_file
-        && OTHER_TARGETS.iter().all(|id| values(given, id).is_empty())
-        && ETCDCTL_TARGETS
-            .into_iter()
-            .chain(["ETCDPLAN_ENDPOINTS"])
-            .all(|name| variable(name).is_none())
+/// Whether each URL in `ETCDCTL_ENDPOINTS` is a client URL in this file.
+fn has_those_endpoints(path: &OsStr) -> bool {
+    let (path, listed) = (Path::new(path), variable(ETCDCTL_ENDPOINTS).unwrap_or_default());
+    let Some(Ok(file)) = file::can_be_read_again(path).then(|| file::topology(path)) else {
+        return false;
+    };
+    let is_own = |url: &Url| {
+        !url.is_loopback() && file.members.iter().any(|it| it.client_urls.contains(url))
+    };
+    let listed = Urls::from_setting(&listed.to_string_lossy());
+    !listed.is_empty() && listed.iter().all(is_own)
+}
+
+/// Whether a command without `-f` would take this file, whatever its endpoints are.
+pub(super) fn is_default(file: &Path) -> bool {
+    default().is_some_and(|it| it == file)
+        && TARGET_VARIABLES.into_iter().all(|name| variable(name).is_none())
 }
 
 fn default() -> Option<OsString> {
-    let local = Path::new("etcdplan.yaml");
+    let local = Path::new(NAME);
     variable("ETCDPLAN_FILE").or_else(|| local.symlink_metadata().is_ok().then(|| local.into()))
 }
 

@@ -34,6 +34,7 @@ use crate::gather::look::{START, explain_silence, look_and_tell};
 use crate::gather::status::assess;
 use crate::report::doctor::first_verdict;
 use crate::report::{ClusterStatus, Depth, DoctorReport, code};
+use crate::safety::known_bug_of_gateway;
 use crate::storage::{UnpackedBackup, contents, read_keyspace, unlinked_file};
 
 pub(super) fn run(args: &DoctorArgs, console: Console) -> Result<Exit, Vec<Finding>> {
@@ -257,6 +258,13 @@ async fn measure(
         status.add_problems_before_window(&before);
     }
     judge_certificates(&mut status, &examination);
+    if live.serves() && !status.certificates.client_cas.is_empty() {
+        status.warnings.extend(known_bug_of_gateway(
+            &live,
+            &status.certificates,
+            &cluster.users().await,
+        ));
+    }
 
     // The snapshot comes after the window, because it loads a disk and the network.
     let keys = match reason_to_skip_keys(args, is_outage) {

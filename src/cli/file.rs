@@ -27,7 +27,7 @@ use crate::plan::Plan;
 use crate::report::{PlanView, pasteable_commands};
 use crate::topology::{self, Driver, SharedFiles, Topology, TopologyContents, TopologyFile};
 
-pub(super) use write::{read_back, replace, save};
+pub(super) use write::{check_is_new, create, read_back, replace, save};
 
 /// With more unreadable lines than this, a file is no journal.
 const MOST_FOREIGN_LINES: usize = 1000;

@@ -46,7 +46,8 @@ pub(super) fn instead_of(error: &clap::Error, words: &[OsString]) -> Option<Find
 /// Rejects `-out` and `-output`. The parser would accept terraform's `-out=tfplan` as `-o ut=tfplan`.
 pub(super) fn refuse_misread_flag(words: &[OsString]) -> Result<(), Finding> {
     let words = texts(words);
-    let mut flags = words.iter().take_while(|word| **word != "--").filter_map(|word| flag(word));
+    let own = words.iter().take_while(|word| !["--", "etcdctl"].contains(word));
+    let mut flags = own.filter_map(|word| flag(word));
     flags
         .find(|(guess, _)| ["-out", "-output"].contains(guess))
         .map_or(Ok(()), |row| Err(answer(row, &words)))

@@ -12,9 +12,11 @@ use clap::{ArgMatches, Command};
 use crate::backend::journal;
 use crate::base::finding::{Finding, Severity};
 use crate::base::help::{Hint, HintCheckStatus, HintCommand, HintSubcommand, StockHint};
-use crate::cli::default_file;
 use crate::cli::fleet::is_many;
 use crate::report::pasteable_commands::{self, is_shown_as_it_is};
+
+/// The clap id of the positional argument that names the topology file.
+pub(super) const FILE_ARGUMENT: &str = "topology";
 
 pub(super) struct CliInvocation {
     command: Command,
@@ -247,7 +249,7 @@ impl CliInvocation {
 
             let is_given = parsed.ids().any(|present| present == id)
                 && parsed.value_source(id.as_str()) == Some(ValueSource::CommandLine);
-            if !is_given || id == default_file::ARGUMENT {
+            if !is_given || id == FILE_ARGUMENT {
                 continue;
             }
 

@@ -8,6 +8,7 @@ use rustix::fs::{Access, access};
 use tokio::task::spawn_blocking;
 
 use crate::base::finding::{Code, Finding};
+use crate::base::local_path::local_path;
 use crate::base::text::Say;
 use crate::cluster::op::{Op, Origin};
 use crate::drivers::script::{Script, UNLIMITED};
@@ -33,7 +34,7 @@ pub(super) async fn output(script: &Script) -> Result<String, Finding> {
 
 /// Resolves a program's path relative to the directory of the topology file. A bare name is left for a `PATH` lookup.
 pub(super) fn program_path(folder: &Path, program: &str) -> PathBuf {
-    if program.contains('/') { folder.join(program) } else { program.into() }
+    if program.contains('/') { local_path(folder, program) } else { program.into() }
 }
 
 /// Whether a shell would find this program.

@@ -15,6 +15,7 @@ use rustix::fs::statvfs;
 use tokio::process::Command;
 
 use crate::base::finding::{Code, Finding};
+use crate::base::local_path::local_path;
 use crate::base::text::Say;
 use crate::base::url::Urls;
 use crate::base::version::Version;
@@ -58,7 +59,7 @@ impl ProcessDriver {
         Self {
             topology: topology.clone(),
             etcd: local::program_path(folder, &settings.etcd),
-            root: folder.join(settings.root),
+            root: local_path(folder, &settings.root),
         }
     }
 

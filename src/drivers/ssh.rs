@@ -4,6 +4,7 @@ mod api_server;
 mod client_port;
 mod dialer;
 mod etcd_access;
+mod etcdctl;
 mod host_program;
 mod inspect;
 mod login;
@@ -51,6 +52,7 @@ use transfer::DigestCache;
 
 pub(crate) use dialer::Dialer;
 pub(crate) use etcd_access::{DiscoveredCluster, DiscoveredRoute, SshGateway, needs_credentials};
+pub(crate) use etcdctl::{ClusterIdentity, EtcdctlHosts, EtcdctlInput, RunningEtcdctl};
 pub(crate) use transfer::CopyProgress;
 pub(super) use transfer::{OnProgress, cannot_copy};
 

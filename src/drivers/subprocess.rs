@@ -41,7 +41,7 @@ pub(super) type OnLine<'a> = dyn FnMut(Pipe, String) + Send + 'a;
 pub(super) const SUDO_PASSWORD: &str = "ETCDPLAN_SUDO_PASSWORD";
 
 /// Variables that may hold a password. Child processes must not inherit them.
-const PASSWORD_VARIABLES: [&str; 6] = [
+pub(crate) const PASSWORD_VARIABLES: [&str; 6] = [
     "ETCDPLAN_PASSWORD",
     "ETCDPLAN_USER",
     "ETCDCTL_PASSWORD",

@@ -14,6 +14,7 @@ use tokio::io::{AsyncWriteExt as _, BufWriter};
 use super::login::is_auth_error;
 use super::{Cluster, SnapshotPurpose, error_message, timeouts, with_timeout};
 use crate::base::finding::{Code, Finding};
+use crate::base::help::StockHint;
 use crate::base::url::Url;
 use crate::cluster::member::Health;
 use crate::cluster::observation::{LiveMember, Observation};
@@ -245,7 +246,7 @@ impl BackupTail {
 fn failed(what: &str, reason: &str) -> Finding {
     let finding = Code::BackupFailed.error(format!("{what}: {reason}"));
     if is_auth_error(reason) {
-        return finding.help("log in as a user with the `root` role");
+        return finding.help(StockHint::LogInAsRoot);
     }
     finding
 }

@@ -69,9 +69,11 @@ impl Cluster {
                     Some(HandshakeResult::Chain(chain)) => {
                         let chain = parsed(&chain);
                         found.add(kind, Some(member.id), url.as_str(), &chain, &named);
-                        if kind == CertificateRole::Peer
-                            && let Some(shown) = chain.first()
-                        {
+                        if kind == CertificateRole::Server {
+                            found.client_cas.extend(
+                                tls.handshakes.requests.of(url).map(|cas| (member.id, cas)),
+                            );
+                        } else if let Some(shown) = chain.first() {
                             add_lacks(&mut found, member, shown, topology);
                         }
                     }

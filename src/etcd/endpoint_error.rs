@@ -184,11 +184,11 @@ impl Cluster {
         } else if user.is_empty() {
             Code::PermissionDenied
                 .error(format!("`{endpoint}` requires a login"))
-                .help("name a user and its password: `--user` and ETCDPLAN_PASSWORD")
+                .help(StockHint::LogInAsRoot)
         } else {
             Code::PermissionDenied
                 .error(format!("`{endpoint}`: user `{user}` lacks permission"))
-                .help("log in as a user with the `root` role")
+                .help(StockHint::LogInAsRoot)
         };
         finding.detail(message)
     }

@@ -119,6 +119,13 @@ impl Cluster {
         examination
     }
 
+    /// Returns the names of etcd's users, or none if this client may not list them.
+    pub(crate) async fn users(&self) -> Vec<String> {
+        let users =
+            self.ask_any(timeouts::ANSWER, async |mut client: Client| client.user_list().await);
+        users.await.map_or_default(|list| list.users().to_vec())
+    }
+
     /// How many leases exist, or why that is not known.
     pub(crate) async fn count_leases(&self) -> Result<LeaseCount, String> {
         let leases =
@@ -304,7 +311,7 @@ fn client_url(member: &LiveMember) -> Option<&Url> {
 /// Returns etcd's error message, adding the required role if it is a permission error.
 pub(crate) fn with_needed_role(message: &str) -> String {
     if is_auth_error(message) {
-        return format!("this needs a user with the `root` role ({message})");
+        return format!("this needs `tls.admin`, or a user with the `root` role ({message})");
     }
     message.to_owned()
 }

@@ -386,8 +386,8 @@ pub(crate) fn key_unavailable(message: String) -> Finding {
 
     let finding = if is_auth_error(&message) {
         Code::LockPermissionDenied.error("the etcd user does not have permission to take the lock")
-            .help("log in as a user with the `root` role, which may also change members")
-            .help("grant the user's role access to etcdplan's keys: `etcdctl role grant-permission ROLE readwrite etcdplan/ --prefix`")
+            .help(StockHint::LogInAsRoot)
+            .help("if that is a user of your own, grant its role access to etcdplan's keys: `etcdctl role grant-permission ROLE readwrite etcdplan/ --prefix`")
     } else if is_alarm(&message) {
         Code::AlarmBlocksWrite
             .warning("an alarm is active, so the lock only stops other applies on this machine")

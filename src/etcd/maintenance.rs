@@ -15,6 +15,7 @@ use super::metrics::Metrics;
 use super::{Cluster, error_message, is_late, timeouts};
 use crate::base::amount::Size;
 use crate::base::finding::{Code, Finding};
+use crate::base::help::StockHint;
 use crate::cluster::action::Action;
 use crate::cluster::member::{Health, MemberId};
 use crate::cluster::observation::{Disturbance, LiveMember, Observation};
@@ -155,7 +156,7 @@ pub(super) fn failure(action: &Action, error: &Error) -> Finding {
     let refusal = Code::RefusedByEtcd
         .refusal(format!("etcd refuses the request for {}: {message}", action.doing()));
     if is_auth_error(&message) {
-        refusal.help("log in as a user with the `root` role")
+        refusal.help(StockHint::LogInAsRoot)
     } else if matches!(action.op(), Op::Defragment { .. })
         && message.contains("no space left on device")
     {

@@ -8,6 +8,7 @@ use tokio::time::Instant;
 use super::login::is_auth_error;
 use super::{Cluster, error_message, is_late, timeouts};
 use crate::base::finding::{Code, Finding};
+use crate::base::help::StockHint;
 use crate::base::help::{Hint, HintFlag, HintMembers};
 use crate::cluster::member::{Health, MemberId, Name};
 use crate::cluster::observation::{LiveMember, Observation};
@@ -109,7 +110,7 @@ impl Cluster {
 
             // Logins fail while there is no leader. That is temporary, so it is not a refusal.
             if is_auth_error(&message) && !self.is_logged_out(endpoint) {
-                refused(call, member, &message).help("log in as a user with the `root` role")
+                refused(call, member, &message).help(StockHint::LogInAsRoot)
             } else if REFUSALS.iter().any(|refusal| message.ends_with(refusal)) {
                 refused(call, member, &message)
             } else if let (Op::MoveLeader { to }, true) = (call, is_late(&error)) {

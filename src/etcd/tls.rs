@@ -3,6 +3,7 @@
 
 mod files;
 mod rejection;
+mod requests;
 mod verifier;
 
 use std::sync::Arc;
@@ -91,6 +92,10 @@ impl Tls {
 
     fn trusting(&self, trust: &Arc<TrustStore>, url: Option<&Url>) -> ClientConfig {
         let mut config = self.config.clone();
+        if let Some(url) = url {
+            let own = config.client_auth_cert_resolver;
+            config.client_auth_cert_resolver = self.handshakes.requests.recording(own, url);
+        }
         let log = url.map(|url| (url.clone(), Arc::clone(&self.handshakes)));
         config
             .dangerous()

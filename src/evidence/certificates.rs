@@ -32,6 +32,9 @@ pub(crate) const AFTER_THE_CA: &str = "name a renewed or new CA in the file's `t
 pub struct Certificates {
     /// The certificates in use, and the CAs that have signed them.
     pub(crate) in_use: Vec<CertificateInUse>,
+    /// The subjects of the CAs from which each member asks its clients for a certificate.
+    #[serde(rename = "clientCAs", skip_serializing_if = "is_default")]
+    pub client_cas: BTreeMap<MemberId, Vec<String>>,
     /// The members whose peer URL answers a handshake with an error instead of a certificate.
     #[serde(skip_serializing_if = "is_default")]
     pub unusable: BTreeMap<MemberId, Url>,
@@ -273,7 +276,7 @@ impl CertificateValidity {
 
     /// Returns the whole days until the certificate expires, or a negative number if it has expired.
     pub(crate) const fn days_left(&self, now: i64) -> i64 {
-        self.expires.saturating_sub(now).div_euclid(DAY)
+        days_between(now, self.expires)
     }
 
     /// Returns the reason why the certificate is not valid at `now`, if any.
@@ -283,6 +286,11 @@ impl CertificateValidity {
         }
         (now < self.begins).then(|| format!("is not valid before {}", date(self.begins)))
     }
+}
+
+/// Returns the whole days from `now` until `end`, or a negative number if that has passed.
+pub(crate) const fn days_between(now: i64, end: i64) -> i64 {
+    end.saturating_sub(now).div_euclid(DAY)
 }
 
 /// Builds the warning for certificates of one kind that expire on the same day.

@@ -10,6 +10,7 @@ mod changed_files;
 mod changes;
 pub(crate) mod client_ports;
 mod clocks;
+mod connected;
 mod container;
 mod crashes;
 mod differences;
@@ -32,14 +33,18 @@ mod stored_members;
 pub(crate) mod supervisor;
 mod tls_files;
 mod tls_records;
-mod tls_writes;
+pub(crate) mod tls_writes;
 mod unpublished;
+mod variables;
+
+use std::collections::{BTreeMap, BTreeSet};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::base::finding::{Code, Finding, Severity};
 use crate::base::text::Text;
+use crate::base::url::Url;
 use crate::base::version::Version;
 use crate::cluster::member::{MemberId, Name};
 
@@ -56,7 +61,7 @@ pub(crate) use container::{
 pub(crate) use crashes::{CRASH_WINDOW, Crash, CrashHistory, CrashLoop, ExitReason};
 pub(crate) use differences::HostDifference;
 pub(crate) use disks::{FileSystem, ListedMount, MountAtBoot};
-pub(crate) use drift::{MemberDrift, covers, has_other_scheme, listeners_of, variables};
+pub(crate) use drift::{MemberDrift, covers, has_other_scheme, listeners_of};
 pub(crate) use facts::{
     DataDirectory, DataState, DatabaseHistory, HostFacts, HostIdentity, LackingTools,
     LocationField, LocationMismatch, Relocation, RunningEtcd, WalOwner,
@@ -68,8 +73,8 @@ pub(crate) use last_start::{EarlierCluster, EtcdProcessState, LastStart, OpenFil
 pub(crate) use probed_entry::ProbedEntry;
 pub use readiness::ProbeScope;
 pub(crate) use readiness::{
-    ChangedFile, CheckedKeyPair, EtcdTool, EtcdTools, FileChange, FileState, HostReadiness,
-    ListeningSocket, PeerReachability, RejectedSettings, image_version,
+    ChangedFile, CheckedKeyPair, ConnectedClient, EtcdTool, EtcdTools, FileChange, FileState,
+    HostReadiness, ListeningSocket, PeerReachability, RejectedSettings, image_version,
 };
 pub(crate) use restore_tools::RestoreNeeds;
 pub(crate) use secret_files::SecretExposure;
@@ -83,6 +88,7 @@ pub(crate) use tls_writes::{
     TlsWrite,
 };
 pub(crate) use unpublished::UnpublishedMember;
+pub(crate) use variables::{variables, variables_on};
 
 /// Turns the failure to probe a host into a warning, for a plan that does not depend on that host.
 pub(crate) fn unchecked(why: &Finding) -> Finding {
@@ -153,6 +159,9 @@ pub struct HostSection {
     /// Who gains or loses access.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) access: Vec<AccessChange>,
+    /// The addresses that were connected to each client URL that the plan removes. No id covers them.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) connected: BTreeMap<Url, BTreeSet<String>>,
 }
 
 /// The software that one member's host gets.

@@ -4,12 +4,11 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::base::finding::{Code, Finding};
+use crate::base::help::StockHint;
 use crate::base::text::Text;
 
-const NAME_USER: &str =
-    "if etcdplan should connect as another user, set ETCDPLAN_USER and ETCDPLAN_PASSWORD";
-const GRANT: &str = "let one of the user's roles read them: `etcdctl role grant-permission ROLE read etcdplan/ --prefix`";
-const ADD_ROLE: &str = "if the user has no role, add one first: `etcdctl role add ROLE`, then `etcdctl user grant-role USER ROLE`";
+const GRANT: &str = "for a user of your own that only reads, let one of its roles read them: `etcdctl role grant-permission ROLE read etcdplan/ --prefix`";
+const ADD_ROLE: &str = "if that user has no role, add one first: `etcdctl role add ROLE`, then `etcdctl user grant-role USER ROLE`";
 const IF_DAMAGED: &str =
     "if the key is damaged, delete it while no apply is running: `etcdctl del etcdplan/last-apply`";
 
@@ -36,6 +35,7 @@ impl UnreadKeys {
             Code::RecordsPermissionDenied
                 .warning(message)
                 .detail(why.as_str())
+                .help(StockHint::LogInAsRoot)
                 .help(GRANT)
                 .help(ADD_ROLE),
         )
@@ -48,7 +48,7 @@ impl UnreadKeys {
         let refusal = Code::RecordedSettingsUnreadable.refusal(message);
         Some(match self {
             Self::Denied(why) => {
-                refusal.detail(why.as_str()).help(NAME_USER).help(GRANT).help(ADD_ROLE)
+                refusal.detail(why.as_str()).help(StockHint::LogInAsRoot).help(GRANT).help(ADD_ROLE)
             }
             Self::Failed(why) => refusal.detail(why.as_str()).help(IF_DAMAGED),
             Self::NotAsked => return None,

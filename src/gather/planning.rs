@@ -10,6 +10,7 @@ use crate::cluster::observation::Observation;
 use crate::evidence::hosts::{MemberSites, ProbeScope};
 use crate::evidence::recording::Recording;
 use crate::evidence::remains::RecoveryEvidence;
+use crate::evidence::unread_keys::UnreadKeys;
 use crate::gather::hosts::check_hosts;
 use crate::gather::look::{is_no_answer, while_logging_in};
 use crate::gather::outage::{self, PlanResult};
@@ -48,7 +49,11 @@ pub async fn plan_live(
         Ok(recording) => (recording, None),
         // Its certificates may be why the cluster cannot be observed.
         Err(why) if is_no_answer(&why) || file.tls.is_some() => {
-            (without_answer(cluster), Some(why))
+            let mut recording = without_answer(cluster);
+            if let Some(denial) = why.iter().find(|it| it.is(Code::PermissionDenied)) {
+                recording.evidence.unread_keys = Some(UnreadKeys::Denied(denial.message.clone()));
+            }
+            (recording, Some(why))
         }
         Err(why) => return Err(why),
     };
@@ -151,7 +156,8 @@ impl<E: Etcd, H: HostOperations> Gatherer<'_, E, H> {
                 && (!plan.steps.is_empty() || (plan.base.leader.is_some() && !is_stuck()))
         });
         let recording = &self.gathered.recording;
-        if can_run || self.file.tls.is_none() {
+        let is_denied = matches!(recording.evidence.unread_keys, Some(UnreadKeys::Denied(_)));
+        if (can_run && !(is_denied && self.file.has_admin())) || self.file.tls.is_none() {
             return None;
         }
 

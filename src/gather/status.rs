@@ -64,5 +64,5 @@ pub(crate) async fn assess(
     // Most clusters have no `install` hook, so only a plan with that hook warns of records that cannot be read.
     status.warnings.extend(installs.unwrap_or_default().unproven(live).warnings(&live.members));
     status.warnings.extend(file.and_then(|file| members_differ(file, live)));
-    status.with_certificates(certificates)
+    status.with_certificates(certificates).with_clients(file)
 }

@@ -1,4 +1,4 @@
-//! Which private keys a change deletes, because their member leaves their host.
+//! Which private keys a change deletes, because their member leaves their host, or the file drops `tls.admin`.
 //!
 //! etcd accepts a member's certificate as a client's until it expires, so a key on a retired host opens the cluster. Only
 //! keys that etcdplan has generated are deleted: an installer may have given the same key to other programs.
@@ -11,6 +11,7 @@ use crate::evidence::hosts::{MemberSite, MemberSites};
 use crate::evidence::key_deletion::KeyDeletion;
 use crate::plan::job::Job;
 use crate::plan::purpose::PlanPurpose;
+use crate::plan::start_settings::tls_defaults::{ADMIN_FILES, admin_paths};
 use crate::plan::start_settings::{SettingsSource, StartSettings, files, key_pairs};
 use crate::plan::{Plan, Step};
 use crate::topology::MemberSpec;
@@ -30,6 +31,12 @@ pub(crate) fn deletions(
     }
 
     let mut all: Vec<_> = plan.steps.iter().filter_map(|step| of_step(plan, step, hosts)).collect();
+    all.extend(hosts.0.iter().filter_map(|site| unwanted_admin(plan, site)).filter(|it| {
+        !plan
+            .steps
+            .iter()
+            .any(|step| step.member_id == Some(it.member_id) && leaves(step, &it.host))
+    }));
     for earlier in pending.iter().filter(|earlier| is_gone_afterwards(plan, earlier)) {
         if !all.iter().any(|it| it.member_id == earlier.member_id && it.host == earlier.host) {
             all.push(earlier.clone());
@@ -39,7 +46,8 @@ pub(crate) fn deletions(
     for deletion in &mut all {
         for entry in entries_on_host_of(deletion, plan, hosts) {
             // An entry whose host was not read may use any file.
-            let used = files_of(entry, plan, hosts).unwrap_or_else(|| deletion.paths.clone());
+            let mut used = files_of(entry, plan, hosts).unwrap_or_else(|| deletion.paths.clone());
+            used.retain(|path| plan.topology.has_admin() || !path.starts_with(ADMIN_FILES));
             deletion.paths.retain(|path| !used.contains(path));
         }
     }
@@ -65,13 +73,27 @@ fn of_step(plan: &Plan, step: &Step, hosts: &MemberSites) -> Option<KeyDeletion>
             .is_none_or(|name| settings.get(&SettingName::NAME).is_some_and(|own| own == name)),
     };
 
-    let keys = key_pairs(&settings, &facts.supervisor).into_iter().map(|(_, key)| key);
+    let pairs = key_pairs(&settings, &facts.supervisor).into_iter();
+    let keys = pairs.chain(admin_paths(&settings, &facts.supervisor)).map(|(_, key)| key);
     is_its_own.then(|| KeyDeletion {
         member: step.action.member.clone(),
         member_id: member.id,
         host: site.host.clone(),
         supervisor: facts.supervisor.name().map(str::to_owned),
         paths: keys.filter(|key| facts.readiness.generated_keys.contains(key)).collect(),
+    })
+}
+
+/// Returns the key of `tls.admin` on a member's host, if the file no longer asks for it.
+fn unwanted_admin(plan: &Plan, site: &MemberSite) -> Option<KeyDeletion> {
+    let facts = site.facts().ok().filter(|_| !plan.topology.has_admin())?;
+    let (_, key) = admin_paths(&facts.settings_in_use()?, &facts.supervisor)?;
+    facts.readiness.generated_keys.contains(&key).then_some(KeyDeletion {
+        member: site.entry.clone()?,
+        member_id: site.member_id?,
+        host: site.host.clone(),
+        supervisor: facts.supervisor.name().map(str::to_owned),
+        paths: [key].into(),
     })
 }
 
@@ -124,5 +146,6 @@ fn files_of(entry: &MemberSpec, plan: &Plan, hosts: &MemberSites) -> Option<BTre
     let facts = hosts.facts_of(&start)?;
     let model = SettingsSource::choose(entry, &plan.topology, &plan.base, hosts);
     let values = StartSettings::new(&start, facts, model.as_ref()).effective(facts);
-    Some(files(&values, &facts.supervisor).map(|(_, path)| path).collect())
+    let admin = admin_paths(&values, &facts.supervisor).map(|(_, key)| key);
+    Some(files(&values, &facts.supervisor).map(|(_, path)| path).chain(admin).collect())
 }

@@ -7,6 +7,7 @@
 mod access;
 mod bystanders;
 mod client_ports;
+mod clients;
 pub(crate) mod compare_discarded_data;
 mod control_plane;
 pub(crate) mod emptiness;
@@ -88,9 +89,10 @@ impl PreflightResult {
     pub(crate) fn section(
         &self,
         plan: &Plan,
-        sites: MemberSites,
+        mut sites: MemberSites,
         settings: Vec<MemberChanges>,
     ) -> HostSection {
+        let connected = sites.take_connected(&plan.base, &plan.endpoints().1);
         let section = HostSection {
             sites,
             settings,
@@ -100,6 +102,7 @@ impl PreflightResult {
             tls_records: self.tls_records.clone(),
             joint_restarts: self.joint_restarts.clone(),
             access: self.access.clone(),
+            connected,
         };
         HostSection { installs: planned_installs(plan, &section), ..section }
     }
@@ -135,6 +138,7 @@ pub(crate) fn review(
     findings.splice(0..0, of_steps.findings);
     if findings.iter().all(|finding| finding.severity == Severity::Warning) {
         findings.extend(reviewer.of_joining_trust());
+        findings.extend(reviewer.of_listed_clients(&restarts));
     }
     let access = reviewer.access_changes(&restarts);
     PreflightResult {

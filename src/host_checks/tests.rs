@@ -1,6 +1,8 @@
 //! Tests of the host checks, on a cluster of three with a bare fourth host.
 
+mod admin;
 mod client_port;
+mod clients;
 mod container;
 mod control_plane;
 mod departed_keys;

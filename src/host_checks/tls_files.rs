@@ -2,6 +2,7 @@
 //!
 //! etcd reads its certificate at each handshake, so a renewal needs no restart. It reads its CA files only at its start.
 
+mod admin;
 mod authorities;
 mod ca_files;
 mod certificate_files;
@@ -104,6 +105,7 @@ fn findings(schedule: Schedule<'_>, new: &[MemberTls<'_>], writes: &[TlsWrite]) 
         Some(group) => group.iter().filter(|it| is_refusal(it)).cloned().collect(),
         None => groups.concat(),
     };
+    findings.extend(cluster.ignored_admin(writes));
     findings.dedup_by(|one, other| one.is_same_as(other));
     findings
 }

@@ -77,6 +77,16 @@ pub(crate) fn would_widen(member: &Name) -> Finding {
 fn of_start(plan: &Plan, step: &Step) -> Option<Finding> {
     let entry = plan.entry_for(step)?;
     let guessed = guessed(&entry);
+    // A script for the operator narrows only the peer and client listeners.
+    if plan.topology.driver.kind == DriverKind::Manual
+        && is_left_to_host(&entry, plan)
+        && let Some(setting) = entry.listeners_without_address().next()
+    {
+        let why = format!(
+            "in `{setting}`, `${{address}}` becomes `0.0.0.0`, because the file names no IP address"
+        );
+        return Some(listens_everywhere(&entry.name).detail(why));
+    }
     if guessed.is_empty() || is_left_to_host(&entry, plan) {
         return None;
     }

@@ -1,6 +1,7 @@
 //! What a plan requires of the program that performs it, besides its steps.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::mem;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -18,7 +19,7 @@ use crate::evidence::silence::Silence;
 use crate::plan::Plan;
 use crate::plan::caveats::Caveat;
 use crate::plan::purpose::PlanPurpose;
-use crate::topology::{Hooks, OnFailedJoin, Policy, SecretDigests, SshAccess};
+use crate::topology::{Client, Hooks, OnFailedJoin, Policy, SecretDigests, SshAccess};
 
 /// The features that a program must support to apply the plan. It must refuse a plan with a requirement that it does
 /// not know.
@@ -106,6 +107,12 @@ pub(crate) struct Requirements {
     /// The certificates in each CA file that `tls` names, as PEM.
     #[serde(skip_serializing_if = "json::is_default")]
     pub(crate) ca_certificates: BTreeMap<String, String>,
+    /// The applications that must keep their access.
+    #[serde(skip_serializing_if = "json::is_default")]
+    pub(crate) clients: Vec<Client>,
+    /// The certificates of those applications as PEM, by name.
+    #[serde(skip_serializing_if = "json::is_default")]
+    pub(crate) client_certificates: BTreeMap<String, String>,
     /// A certificate is also renewed if only time has made that due.
     #[serde(skip_serializing_if = "json::is_default")]
     pub(crate) renews_by_age: bool,
@@ -156,6 +163,10 @@ impl Plan {
         if let Some(tls) = &mut self.topology.tls {
             tls.certificates.clone_from(&self.requires.ca_certificates);
         }
+        for client in &mut self.requires.clients {
+            client.pem = self.requires.client_certificates.get(&client.name).cloned();
+        }
+        self.topology.clients.clone_from(&self.requires.clients);
         for entry in &mut self.topology.members {
             entry.host.has_tls_section = self.topology.tls.is_some();
             let listed = self.requires.listed_defaults.get(&entry.name);
@@ -227,11 +238,15 @@ impl Plan {
         self.restored_backup().filter(|_| self.has(Caveat::DiscardsWrites))
     }
 
-    /// Sets the document's format version, and sets its id to the digest of all other fields.
+    /// Sets the document's format version, and sets its id to the digest of all other fields but the connected clients.
     pub(crate) fn with_id(mut self) -> Self {
         self.requires.format_version().clone_into(&mut self.format_version);
         self.plan_id.clear();
+        let connected = self.hosts.as_mut().map(|hosts| mem::take(&mut hosts.connected));
         self.plan_id = json::digest(&self);
+        if let Some((hosts, connected)) = self.hosts.as_mut().zip(connected) {
+            hosts.connected = connected;
+        }
         self
     }
 

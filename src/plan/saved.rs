@@ -53,6 +53,9 @@ impl Plan {
         // Unlike `serde_json::Map`, this keeps the order of the text.
         let Ok(mut fields) = json::read::<serde_yaml::Mapping>(text) else { return false };
         fields.insert("planID".into(), "".into());
+        if let Some(hosts) = fields.get_mut("hosts").and_then(serde_yaml::Value::as_mapping_mut) {
+            hosts.shift_remove("connected");
+        }
         json::digest(&fields) == self.plan_id || json::is_same(text, &self.clone().with_id())
     }
 }

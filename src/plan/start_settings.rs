@@ -23,7 +23,7 @@ use crate::cluster::observation::Observation;
 use crate::cluster::op::Op;
 use crate::etcd_config::{BindMount, SettingName, SettingSyntax, SettingValues};
 use crate::evidence::hosts::{
-    HostFacts, MemberSites, SettingChange, Supervisor, image_version, variables,
+    HostFacts, MemberSites, SettingChange, Supervisor, image_version, variables, variables_on,
 };
 use crate::evidence::originals::StartOriginals;
 use crate::evidence::secret_values;
@@ -74,6 +74,11 @@ impl StartSettings {
         let settings = job.settings().into_iter();
         let mut values: SettingValues =
             settings.map(|(name, value)| (SettingName::from_variable(&name), value)).collect();
+        if let Some(entry) = &job.entry {
+            let is_open =
+                |key: &SettingName| entry.listeners_without_address().any(|it| it == key.as_str());
+            values.extend(variables_on(entry, facts).into_iter().filter(|(key, _)| is_open(key)));
+        }
         if job.begins_a_cluster() || (job.is_restored() && !has_had_peers(&values, facts)) {
             // With `existing`, a member that loses its data cannot bootstrap an empty cluster.
             values.insert(CLUSTER_STATE, "existing".to_owned());

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::access::clients::ListedClient;
 use crate::base::finding::{Finding, Severity};
 use crate::base::version::unknown;
 use crate::cluster::member::Name;
@@ -258,6 +259,15 @@ impl Planner<'_> {
             draft.add(recording.evidence.unread_keys.as_ref().and_then(UnreadKeys::warning));
         }
         draft.add(recording.evidence.certificates.warnings(&recording.live));
+        for client in ListedClient::all(self.file) {
+            let unread = client.unlisted_issuer().filter(|_| draft.sites().is_none());
+            draft.add(
+                client
+                    .standing(&recording.live, &recording.evidence.certificates)
+                    .warning
+                    .or(unread),
+            );
+        }
         draft.add(tls_files::unread_renewals(self.file, recording).filter(|_| is_change));
     }
 

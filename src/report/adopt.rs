@@ -276,7 +276,7 @@ impl TopologyFileWriter {
 }
 
 /// Formats text as a YAML scalar, quoted if necessary.
-fn scalar(text: &str) -> String {
+pub(crate) fn scalar(text: &str) -> String {
     // Every JSON string is a valid double-quoted YAML scalar.
     let plain = |c: char| c.is_ascii_alphanumeric() || "-_./".contains(c);
     let is_word = text.starts_with(|c: char| c.is_ascii_alphabetic() || "./".contains(c));

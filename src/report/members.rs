@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use similar::ChangeTag;
 use similar::algorithms::{Capture, Replace, lcs};
 
-use crate::base::text::Text;
+use crate::base::text::{Text, listed};
 use crate::base::url::Urls;
 use crate::cluster::member::{Health, Name, Role};
 use crate::cluster::observation::{LiveMember, Observation};
@@ -116,9 +116,20 @@ pub(super) fn endpoints(plan: &Plan) -> Option<Section> {
     }
 
     let (added, removed) = plan.endpoints();
-    let row = |sign| move |url| Row::new(sign, [code(url)]);
-    let rows = removed.iter().map(row(Sign::Remove)).chain(added.iter().map(row(Sign::Add)));
-    Section::diff("Client endpoints", rows)
+    let removed = removed.iter().map(|url| {
+        let connected = plan.hosts.as_ref().and_then(|hosts| hosts.connected.get(url));
+        Row::new(Sign::Remove, [code(url) + &connected.map_or_default(in_use_by)])
+    });
+    Section::diff(
+        "Client endpoints",
+        removed.chain(added.iter().map(|url| Row::new(Sign::Add, [code(url)]))),
+    )
+}
+
+fn in_use_by(addresses: &BTreeSet<String>) -> String {
+    const MOST: usize = 20;
+    let rest = (addresses.len() > MOST).then(|| format!("{} more", addresses.len() - MOST));
+    format!(", in use by {}", listed(addresses.iter().take(MOST).map(code).chain(rest)))
 }
 
 /// Builds a diff between the members that stay and their entries in the file. Returns `None` if they match.

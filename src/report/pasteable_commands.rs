@@ -5,10 +5,12 @@
 
 use std::mem;
 use std::ops::Range;
+use std::path::Path;
 
 use crate::base::finding::Finding;
 use crate::base::help::markup::{HintMarkup, HintProgram, MarkupSpan};
 use crate::base::help::{Hint, HintStep};
+use crate::base::local_path::local_path;
 use crate::base::text::acts;
 use crate::report::Report;
 use crate::report::plan::FILE;
@@ -31,8 +33,23 @@ pub(crate) fn complete(findings: &mut [Finding], file: &str, connection: &[Strin
     }
 
     for help in findings.iter_mut().flat_map(|finding| &mut finding.help) {
-        fill_in(help, |arguments, place| drop(arguments.splice(place, [target.clone()])));
+        fill_in(help, |arguments, place| match for_issue(arguments, file) {
+            Some(whole) => *arguments = vec![whole],
+            None => drop(arguments.splice(place, [target.clone()])),
+        });
     }
+}
+
+/// Completes the arguments of `issue`. It connects to nothing, and a rule gives its `--out` as seen from the topology file.
+fn for_issue(arguments: &[String], file: &str) -> Option<String> {
+    let mut words = shell_words::split(&arguments.join(" ")).ok()?;
+    let [command, _, placeholder, _, _, out, ..] = &mut words[..] else { return None };
+    if command != "issue" {
+        return None;
+    }
+    *out = local_path(Path::new(file).parent()?, out).display().to_string();
+    file.clone_into(placeholder);
+    Some(shell_words::join(words))
 }
 
 /// Lets `fill` edit the arguments of each command that needs a cluster.

@@ -8,6 +8,7 @@ mod fleet;
 mod hosts;
 mod metrics;
 
+use crate::access::clients::{ClientStanding, ListedClient};
 use crate::base::finding::{Code, Finding, Severity};
 use crate::base::help::{HintPremise, HintSubcommand};
 use crate::base::text::Text;
@@ -27,7 +28,7 @@ use crate::planner::request::PlanRequest;
 use crate::report::members::state;
 use crate::report::{Cell, Report, Row, Section, Sign, code};
 use crate::safety::{troubles, unfinished_apply};
-use crate::topology::TopologyFile;
+use crate::topology::{Topology, TopologyFile};
 
 pub(super) use down::by_cause;
 use down::{down, is_down};
@@ -57,6 +58,8 @@ pub struct ClusterStatus {
     databases: Databases,
     pub broken_links: Vec<BrokenLink>,
     pub certificates: Certificates,
+    /// The applications in the file's `clients`.
+    clients: Vec<ClientStanding>,
     pub last_outcome: ApplyOutcome,
     /// What the last apply set out to do, if it has not finished.
     pub intent: Option<Intent>,
@@ -98,6 +101,15 @@ impl ClusterStatus {
     pub(crate) fn with_certificates(mut self, certificates: Certificates) -> Self {
         self.warnings.extend(certificates.warnings(&self.live));
         Self { certificates, ..self }
+    }
+
+    /// Judges the file's listed clients by the certificates that were added. Their warnings leave the cluster healthy.
+    pub(crate) fn with_clients(mut self, file: Option<&Topology>) -> Self {
+        let listed = file.into_iter().flat_map(ListedClient::all);
+        self.clients =
+            listed.map(|client| client.standing(&self.live, &self.certificates)).collect();
+        self.warnings.extend(self.clients.iter().filter_map(|client| client.warning.clone()));
+        self
     }
 
     /// Recomputes the certificate warnings for the given time, instead of this machine's clock.

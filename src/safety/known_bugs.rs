@@ -1,11 +1,16 @@
 //! The known bugs of etcd releases, each with its source.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 use crate::base::finding::{Code, Finding, Severity};
 use crate::base::help::{Hint, HintPremise, HintSubcommand};
+use crate::base::text::listed;
 use crate::base::version::Version;
+use crate::cluster::observation::Observation;
 use crate::cluster::op::Op;
+use crate::evidence::certificates::{CertificateInUse, CertificateRole, Certificates};
+use crate::evidence::hosts::CertificateParty;
 use crate::safety::RuleContext;
 
 /// A bug in some etcd versions.
@@ -41,6 +46,15 @@ const LOSES_WRITES_ALONE: &[Range<Version>] = &[v(4, 0)..v(4, 21), v(5, 0)..v(5,
 ///
 /// These releases also have the RBAC fix for an empty `range_end` (etcd pull request 23013).
 const HOST_CRASH_FIXES: [Version; 3] = [v(5, 37), v(6, 18), v(7, 5)];
+
+/// The releases whose HTTP gateway can act as the user in its member's server certificate. Their fixes are announced, but
+/// not released, so only a cluster that has such a user is warned.
+const GATEWAY_ACTS_AS_SERVER: KnownBug = KnownBug {
+    trigger: BugTrigger::Nothing,
+    versions: &[v(4, 0)..v(5, 38), v(6, 0)..v(6, 19), v(7, 0)..v(7, 6)],
+    what: "any client of the HTTP gateway can act as the user in a member's server certificate",
+    source: "etcd pull request 23150",
+};
 
 /// The last release of 3.4. It includes the RBAC fix of 3.4.44 (etcd pull request 21688).
 const LAST_OF_3_4: Version = v(4, 45);
@@ -231,6 +245,40 @@ pub(crate) fn of_target(version: Version) -> Option<Finding> {
     let help = HintPremise::OtherGoal
         .say(format!("choose {all_fixed} or later, by setting `cluster.version` in the file"));
     Some(finding.help(help))
+}
+
+/// Returns the newest release of etcd that is known to exist.
+pub(crate) fn newest_release() -> Version {
+    advised_release(HOST_CRASH_FIXES.into_iter().fold(LAST_OF_3_4, Version::max))
+}
+
+/// Warns of the `users` of a cluster that are also the common names of its server certificates.
+pub(crate) fn of_gateway(
+    live: &Observation,
+    seen: &Certificates,
+    users: &[String],
+) -> Option<Finding> {
+    let KnownBug { what, source, .. } = GATEWAY_ACTS_AS_SERVER;
+    let exposed = |shown: &CertificateInUse| {
+        let version = live
+            .member(shown.member_id?)?
+            .version
+            .filter(|_| shown.kind == CertificateRole::Server)?;
+        let subject =
+            CertificateParty { name: shown.validity.subject.as_str().to_owned(), key_id: None };
+        let user = users.iter().find(|user| subject.common_name() == Some(user))?;
+        GATEWAY_ACTS_AS_SERVER.fixed_after(version).map(|_| (version, format!("`{user}`")))
+    };
+    let (versions, users): (BTreeSet<_>, BTreeSet<_>) =
+        seen.in_use.iter().filter_map(exposed).unzip();
+    Code::KnownEtcdBug
+        .warning(format!("etcd {} has a known bug: {what}", versions.first()?))
+        .detail(format!("here, that is {}", listed(users)))
+        .detail(format!("source: {source}"))
+        .help(HintPremise::OtherGoal.say(
+            "set `tls.admin: true` in the file and apply it, and then delete those users from etcd",
+        ))
+        .into()
 }
 
 /// Returns the release that hints recommend: the first of the same minor version, from `version` on, with all known

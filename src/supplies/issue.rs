@@ -1,4 +1,4 @@
-//! Issues a member's certificate.
+//! Issues the certificates of members, applications and new CAs.
 //!
 //! rcgen encodes it. It cannot repeat every name and key that other tools write, and Go compares names byte for byte. So
 //! the issuer, the subject and the key are then taken from their sources as they are, and the CA's key signs the result.
@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use rcgen::{
-    CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer,
-    KeyIdMethod, KeyPair, KeyUsagePurpose, SerialNumber,
+    BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
+    Issuer, KeyIdMethod, KeyPair, KeyUsagePurpose, PublicKeyData as _, SerialNumber,
 };
 use rustls::SignatureScheme;
 use rustls::pki_types::pem::PemObject as _;
@@ -19,13 +19,20 @@ use sha2::{Digest as _, Sha256};
 use x509_parser::extensions::ParsedExtension;
 use x509_parser::parse_x509_certificate;
 
+use crate::access::chain::{KeyPurpose, Trust};
+use crate::base::text::sha256;
 use crate::evidence::hosts::{
     Certificate, CertificateSubject, CertifiedKey, Clocks, NewCertificate,
 };
 use crate::plan::start_settings::tls_defaults::MEMBER_MARKER;
 
-/// How long before its issue a certificate is valid, for clients whose clocks lag.
-const BACKDATING: Duration = Duration::from_secs(3600);
+/// How many seconds before its issue a member's certificate is valid, for clients whose clocks lag.
+const BACKDATING: i64 = 3600;
+
+/// The same for a certificate that is issued without a look at the hosts' clocks.
+const BLIND_BACKDATING: i64 = 24 * 3600;
+
+const CA_LIFETIME: i64 = 3650 * 24 * 3600;
 
 /// The signature for each kind of CA key, and how a certificate names it.
 const SIGNATURES: [(SignatureScheme, AlgorithmIdentifier); 5] = [
@@ -42,6 +49,24 @@ pub(crate) struct Signer {
     certificate: Certificate,
     key: Arc<dyn SigningKey>,
     lifetime: Duration,
+}
+
+/// Whom a client certificate is for.
+pub(crate) struct Application {
+    pub name: String,
+    /// The common name. etcd takes it for a user, and its HTTP gateway rejects a certificate that has one.
+    pub user: Option<String>,
+    /// The name that the client port demands, if any.
+    pub host_name: Option<String>,
+    pub lifetime: Duration,
+}
+
+/// A new CA, as PEM.
+pub(crate) struct NewAuthority {
+    pub certificate: String,
+    pub key: String,
+    /// A few hex digits that tell it from any other.
+    pub id: String,
 }
 
 /// The fields of a certificate that are copied, in DER.
@@ -85,18 +110,92 @@ impl Signer {
                 key.map_err(|_| "the new key is unreadable")?.to_vec()
             }
         };
-        let ca = CopiedFields::of(&self.certificate.der)?;
-        let draft = self.draft(new, &public_key, ca.key_id, clocks)?;
+        // etcd may look up a peer's names in this order, and the marker has no address.
+        let mut names = Vec::from_iter(new.names.clone());
+        names.sort_by_key(|name| name == MEMBER_MARKER);
+        let mut fields = blank(
+            names,
+            clocks.earliest - BACKDATING,
+            clocks.median.saturating_add_unsigned(self.lifetime.as_secs()),
+        )?;
+        let copied_subject = match &new.subject {
+            CertificateSubject::CommonName(name) => {
+                fields.distinguished_name.push(DnType::CommonName, name);
+                None
+            }
+            CertificateSubject::Copied { name, from } => {
+                // Without a subject, rcgen marks the names as critical.
+                if !name.is_empty() {
+                    fields.distinguished_name.push(DnType::CommonName, "copied");
+                }
+                Some(CopiedFields::of(from)?.subject)
+            }
+        };
 
-        let [version, serial, _, _, validity, common_name, _, extensions] =
+        let usages = [
+            (new.is_for_servers, ExtendedKeyUsagePurpose::ServerAuth),
+            (new.is_for_clients, ExtendedKeyUsagePurpose::ClientAuth),
+        ];
+        fields.extended_key_usages =
+            usages.into_iter().filter_map(|(has, usage)| has.then_some(usage)).collect();
+        let own = self.sign(fields, copied_subject, &public_key)?;
+        Ok(Certificate { following: new.chain(&self.certificate), ..own })
+    }
+
+    /// Returns a client certificate for this public key, followed by the intermediate CAs.
+    pub(crate) fn issue_to(
+        &self,
+        application: &Application,
+        public_key: &[u8],
+        now: i64,
+    ) -> Result<Certificate, AnyError> {
+        let Application { name, user, host_name, lifetime } = application;
+        let expires = now.saturating_add_unsigned(lifetime.as_secs());
+        let mut fields = blank(Vec::from_iter(host_name.clone()), now - BLIND_BACKDATING, expires)?;
+        fields.distinguished_name.push(DnType::OrganizationalUnitName, name);
+        if let Some(user) = user {
+            fields.distinguished_name.push(DnType::CommonName, user);
+        }
+        fields.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
+
+        let chain = self.certificate.with_chain_from(&self.certificate.following);
+        let following = chain.intermediates().map(Certificate::alone).collect();
+        let own = Certificate { following, ..self.sign(fields, None, public_key)? };
+        let trust = Trust { cas: vec![&self.certificate], now: Some(now) };
+        trust
+            .verify(&own, KeyPurpose::Client)
+            .map_err(|fault| format!("etcd would reject it: {fault}"))?;
+        Ok(own)
+    }
+
+    /// Completes the `fields` of a certificate that is no CA, and signs it. `copied_subject` replaces their subject.
+    fn sign(
+        &self,
+        mut fields: CertificateParams,
+        copied_subject: Option<Vec<u8>>,
+        public_key: &[u8],
+    ) -> Result<Certificate, AnyError> {
+        let ca = CopiedFields::of(&self.certificate.der)?;
+        if ca.public_key == public_key {
+            return Err("its key is that of the CA".into());
+        }
+        fields.is_ca = IsCa::ExplicitNoCa;
+        fields.key_usages =
+            vec![KeyUsagePurpose::DigitalSignature, KeyUsagePurpose::KeyEncipherment];
+        fields.key_identifier_method =
+            KeyIdMethod::PreSpecified(Sha256::digest(public_key).into_iter().take(20).collect());
+        fields.use_authority_key_identifier_extension = ca.key_id.is_some();
+
+        let mut of_ca = CertificateParams::default();
+        of_ca.key_identifier_method = KeyIdMethod::PreSpecified(ca.key_id.unwrap_or_default());
+        let stand_in = KeyPair::generate()?;
+        let draft = fields.signed_by(&stand_in, &Issuer::from_params(&of_ca, &stand_in))?;
+        let [version, serial, _, _, validity, subject, _, extensions] =
             &fields_of(draft.der())?[..]
         else {
             return Err("rcgen has written other fields than expected".into());
         };
-        let subject = match &new.subject {
-            CertificateSubject::CommonName(_) => common_name.clone(),
-            CertificateSubject::Copied { from, .. } => CopiedFields::of(from)?.subject,
-        };
+
         let scheme = |(scheme, id): (_, AlgorithmIdentifier)| {
             Some((self.key.choose_scheme(&[scheme])?, sequence(&[&id])))
         };
@@ -104,15 +203,15 @@ impl Signer {
             .into_iter()
             .find_map(scheme)
             .ok_or("the CA's key cannot sign certificates")?;
-
+        let subject = copied_subject.as_ref().unwrap_or(subject);
         let signed = sequence(&[
             version,
             serial,
             &algorithm,
             &ca.subject,
             validity,
-            &subject,
-            &public_key,
+            subject,
+            public_key,
             extensions,
         ]);
         let signature = key.sign(&signed)?;
@@ -120,60 +219,49 @@ impl Signer {
             yasna::construct_der(|der| der.write_bitvec_bytes(&signature, signature.len() * 8));
         let own = Certificate::from_der(&sequence(&[&signed, &algorithm, &signature]))
             .ok_or("the result is unreadable")?;
-        let own = Certificate { following: new.chain(&self.certificate), ..own };
+
         let chain = self.certificate.with_chain_from(&self.certificate.following);
-        let names = || new.names.iter().map(String::as_str);
-        let forbidden = chain.all().find_map(|ca| ca.forbidden_name(names()));
+        let forbidden =
+            chain.all().find_map(|ca| ca.forbidden_name(own.names.iter().map(String::as_str)));
         match forbidden {
             Some(name) => Err(format!("the CA's name constraints do not allow `{name}`").into()),
             None => Ok(own),
         }
     }
+}
 
-    /// Encodes the certificate with a stand-in for both keys.
-    fn draft(
-        &self,
-        new: &NewCertificate,
-        public_key: &[u8],
-        ca_key_id: Option<Vec<u8>>,
-        clocks: Clocks,
-    ) -> Result<rcgen::Certificate, AnyError> {
-        let mut serial = [0; 16];
-        getrandom::fill(&mut serial)?;
-        let [earliest, now] = [clocks.earliest, clocks.median].map(|time| {
-            rcgen::date_time_ymd(1970, 1, 1) + Duration::from_secs(time.unsigned_abs())
-        });
-        let usages = [
-            (new.is_for_servers, ExtendedKeyUsagePurpose::ServerAuth),
-            (new.is_for_clients, ExtendedKeyUsagePurpose::ClientAuth),
-        ];
+/// A new CA for the cluster with this name.
+pub(crate) fn new_authority(cluster: &str, now: i64) -> Result<NewAuthority, AnyError> {
+    let key = KeyPair::generate()?;
+    let id: String = sha256(&key.subject_public_key_info()).chars().take(8).collect();
+    let mut fields = blank(Vec::new(), now - BLIND_BACKDATING, now + CA_LIFETIME)?;
+    // Plans name a CA by its subject, so its successor needs another.
+    fields.distinguished_name.push(DnType::CommonName, format!("{cluster}-ca-{id}"));
+    fields.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    // Python rejects a CA without a key usage.
+    fields.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
+    Ok(NewAuthority { certificate: fields.self_signed(&key)?.pem(), key: key.serialize_pem(), id })
+}
 
-        // etcd may look up a peer's names in this order, and the marker has no address.
-        let mut names = Vec::from_iter(new.names.clone());
-        names.sort_by_key(|name| name == MEMBER_MARKER);
-        let mut own = CertificateParams::new(names)?;
-        own.distinguished_name = DistinguishedName::new();
-        if let CertificateSubject::CommonName(name) = &new.subject {
-            own.distinguished_name.push(DnType::CommonName, name);
-        } else if !new.subject.name().is_empty() {
-            // Without a subject, rcgen marks the names as critical.
-            own.distinguished_name.push(DnType::CommonName, "copied");
-        }
-        own.serial_number = Some(SerialNumber::from_slice(&serial));
-        (own.not_before, own.not_after) = (earliest - BACKDATING, now + self.lifetime);
-        own.is_ca = IsCa::ExplicitNoCa;
-        own.key_usages = vec![KeyUsagePurpose::DigitalSignature, KeyUsagePurpose::KeyEncipherment];
-        own.extended_key_usages =
-            usages.into_iter().filter_map(|(has, usage)| has.then_some(usage)).collect();
-        own.key_identifier_method =
-            KeyIdMethod::PreSpecified(Sha256::digest(public_key).into_iter().take(20).collect());
-        own.use_authority_key_identifier_extension = ca_key_id.is_some();
+/// Returns a new private key as PEM, and its public key.
+pub(crate) fn new_key() -> Result<(String, Vec<u8>), AnyError> {
+    let key = KeyPair::generate()?;
+    Ok((key.serialize_pem(), key.subject_public_key_info()))
+}
 
-        let mut ca = CertificateParams::default();
-        ca.key_identifier_method = KeyIdMethod::PreSpecified(ca_key_id.unwrap_or_default());
-        let stand_in = KeyPair::generate()?;
-        Ok(own.signed_by(&stand_in, &Issuer::from_params(&ca, &stand_in))?)
-    }
+/// Returns the fields of a certificate without a subject, which is valid between these seconds since 1970.
+fn blank(names: Vec<String>, begins: i64, expires: i64) -> Result<CertificateParams, AnyError> {
+    let time = |seconds: i64| {
+        rcgen::date_time_ymd(1970, 1, 1) + Duration::from_secs(seconds.unsigned_abs())
+    };
+    let mut serial = [0; 16];
+    getrandom::fill(&mut serial)?;
+
+    let mut fields = CertificateParams::new(names)?;
+    fields.distinguished_name = DistinguishedName::new();
+    fields.serial_number = Some(SerialNumber::from_slice(&serial));
+    (fields.not_before, fields.not_after) = (time(begins), time(expires));
+    Ok(fields)
 }
 
 impl CopiedFields {

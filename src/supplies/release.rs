@@ -9,6 +9,7 @@ use flate2::read::GzDecoder;
 
 use crate::base::finding::{Code, Finding};
 use crate::base::input::{Input, decode};
+use crate::base::local_path::local_path;
 use crate::base::state_folder::cache_folder;
 use crate::base::text::sha256;
 use crate::base::version::Version;
@@ -48,7 +49,7 @@ impl Release {
         let archive = if install.is_url() {
             self.cached_or_downloaded(from)
         } else {
-            self.in_folder(&folder.join(&install.from))
+            self.in_folder(&local_path(folder, &install.from))
         };
         let programs = archive.and_then(|archive| self.unpack(&archive));
 

@@ -85,6 +85,7 @@ impl Desk {
 
 fn new_certificate() -> NewCertificate {
     NewCertificate {
+        is_admin: false,
         reason: ReasonToIssue::Missing,
         subject: CertificateSubject::CommonName("m1".into()),
         names: BTreeSet::from(["192.0.2.1", "2001:db8::1", "*.example.org"].map(str::to_owned)),

@@ -12,7 +12,7 @@ use crate::topology::extends::{self, ExtendsChain};
 use crate::topology::file::{Source, TopologyFile};
 use crate::topology::findings::TopologyFindings;
 use crate::topology::parse::{self, ParsedFile};
-use crate::topology::paths::{SharedFiles, folder_of};
+use crate::topology::paths::{SharedFiles, certificates_at, folder_of};
 use crate::topology::source::SourceText;
 use crate::topology::{
     Topology, api_version, deserialize, legacy_keys, paste_errors, short_forms,
@@ -142,14 +142,18 @@ fn load_chain(
     }
 
     let mut file = read?;
-    if let Some(tls) = file.topology.tls.as_mut().filter(|_| !is_shared) {
-        tls.read_certificates(folder_of(source.file()), chain.files);
+    if is_shared {
+        return Ok(TopologyContents::Shared { warnings: file.within_policy()?.warnings });
     }
-    Ok(if is_shared {
-        TopologyContents::Shared { warnings: file.within_policy()?.warnings }
-    } else {
-        TopologyContents::Cluster(file)
-    })
+
+    let folder = folder_of(source.file());
+    if let Some(tls) = &mut file.topology.tls {
+        tls.read_certificates(folder, chain.files);
+    }
+    for client in &mut file.topology.clients {
+        client.pem = certificates_at(folder, &client.cert, chain.files);
+    }
+    Ok(TopologyContents::Cluster(file))
 }
 
 /// Returns the validation errors that this topology would have as a file. An even number of voters does not count.

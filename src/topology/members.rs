@@ -1,6 +1,7 @@
 //! The `members` and `host` sections: each member, and the machine that it runs on.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -191,6 +192,25 @@ impl MemberSpec {
             let is_listed = self.host.listed_defaults.contains(setting);
             (is_listed || !listeners.iter().all(is_default)).then_some((setting, listeners))
         })
+    }
+
+    /// Returns the IP address that `${address}` stands for in a listen URL, or `localhost`, if the entry has one.
+    pub(crate) fn listen_address(&self) -> Option<String> {
+        let listeners = self.host.listen_peer_urls.iter().chain(&self.host.listen_client_urls);
+        let listeners = listeners.filter(|url| !url.is_wildcard() && !url.is_loopback());
+        let urls = self.peer_urls.iter().chain(&self.client_urls).chain(listeners);
+        let mut hosts = [self.address()].into_iter().chain(urls.map(Url::host));
+        hosts.find(|host| *host == "localhost" || host.parse::<IpAddr>().is_ok()).map(str::to_owned)
+    }
+
+    /// Returns the variables in `host.env` that listen on `${address}`, if the entry has no IP address for it.
+    pub(crate) fn listeners_without_address(&self) -> impl Iterator<Item = &str> {
+        let all = self.host.env.iter().filter(|(name, value)| {
+            name.starts_with("ETCD_LISTEN_")
+                && value.contains("${address}")
+                && self.listen_address().is_none()
+        });
+        all.map(|(name, _)| name.as_str())
     }
 
     /// Returns the listen URL variables that default to `0.0.0.0`, because the member advertises a host name.

@@ -7,7 +7,8 @@ use std::path::{Component, Path, PathBuf};
 use serde_json::Value;
 
 use crate::base::finding::Finding;
-use crate::base::input::Input;
+use crate::base::input::{Input, decode};
+use crate::base::local_path::{HOME, local_path};
 use crate::topology::install::is_url;
 
 /// The fields that name a file or a directory on the machine where etcdplan runs.
@@ -31,7 +32,7 @@ const LOCAL_PATH_LISTS: [&str; 2] = ["/tls/trust", "/tls/peer/trust"];
 /// The sections whose lists are a program and its arguments.
 const PROGRAM_SECTIONS: [&str; 2] = ["/driver/exec", "/hooks"];
 
-/// Access to the files that `extends` and `tls` name.
+/// Access to the files that `extends`, `tls` and `clients` name.
 pub(crate) trait SharedFiles {
     fn read(&mut self, path: &Path, input: Input) -> Result<Vec<u8>, Finding>;
 
@@ -46,6 +47,20 @@ pub(crate) fn is_yaml(file: &Path) -> bool {
 
 pub(super) fn folder_of(file: &str) -> &Path {
     Path::new(file).parent().unwrap_or(Path::new(""))
+}
+
+/// Returns the certificates in a file as PEM, and nothing else from it: it may also hold a key. Returns `None` if it has
+/// none, or cannot be read.
+pub(super) fn certificates_at(
+    folder: &Path,
+    path: &str,
+    files: &mut dyn SharedFiles,
+) -> Option<String> {
+    let file = shortened(Path::new(""), &local_path(folder, path), files);
+    let bytes = files.read(&file, Input::Credentials).ok()?;
+    let mut blocks = pem::parse_many(&*decode(&bytes).text).ok()?;
+    blocks.retain(|block| block.tag() == "CERTIFICATE");
+    (!blocks.is_empty()).then(|| pem::encode_many(&blocks))
 }
 
 /// Makes the paths in a shared file relative to `folder`. `to_shared` leads from there to the shared file's directory.
@@ -67,6 +82,11 @@ pub(super) fn rebase(shared: &mut Value, folder: &Path, to_shared: &Path, files:
     for at in LOCAL_PATH_LISTS {
         let paths = shared.pointer_mut(at).and_then(Value::as_array_mut).into_iter().flatten();
         paths.filter_map(relative_path).for_each(|path| *path = rebased(path));
+    }
+    for client in shared.get_mut("clients").and_then(Value::as_array_mut).into_iter().flatten() {
+        if let Some(path) = client.get_mut("cert").and_then(relative_path) {
+            *path = rebased(path);
+        }
     }
     if let Some(from) =
         shared.pointer_mut("/install/from").and_then(relative_path).filter(|from| !is_url(from))
@@ -123,7 +143,11 @@ fn rebase_command(command: &mut [Value], rebased: impl Fn(&str) -> String) {
 
 fn relative_path(value: &mut Value) -> Option<&mut String> {
     match value {
-        Value::String(path) if !path.is_empty() && !path.starts_with('/') => Some(path),
+        Value::String(path)
+            if !path.is_empty() && !path.starts_with('/') && !path.starts_with(HOME) =>
+        {
+            Some(path)
+        }
         _ => None,
     }
 }

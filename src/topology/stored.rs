@@ -10,8 +10,8 @@ use crate::base::json::{self, is_default};
 use crate::base::text::sha256;
 use crate::base::url::Urls;
 use crate::topology::{
-    Cluster, Connect, Driver, DriverKind, Exec, HostDefaults, Install, MemberSpec, MinCanLose,
-    OnFailedJoin, Policy, Process, Ssh, Tls, Topology, TopologyFile, ZoneSpread,
+    Client, Cluster, Connect, Driver, DriverKind, Exec, HostDefaults, Install, MemberSpec,
+    MinCanLose, OnFailedJoin, Policy, Process, Ssh, Tls, Topology, TopologyFile, ZoneSpread,
 };
 
 #[derive(Serialize)]
@@ -77,7 +77,7 @@ struct StoredPolicy<'a> {
     step_timeout: TimeSpan,
 }
 
-/// The other policies, as the digest of a file with `extends` covers them.
+/// The other policies and the clients, as the digest of a file with `extends` covers them.
 #[derive(Serialize)]
 struct OtherPolicies<'a> {
     removes_failed_joins: bool,
@@ -92,6 +92,8 @@ struct OtherPolicies<'a> {
     backup_dir: Option<&'a str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     reboot_program: Option<Vec<String>>,
+    #[serde(skip_serializing_if = "is_default")]
+    clients: Vec<(&'a Client, Option<&'a str>)>,
 }
 
 impl Topology {
@@ -124,7 +126,7 @@ impl Topology {
         sha256_of(&self.stored())
     }
 
-    /// Returns the `source.sha256` of a file with `extends` or `tls`: a digest of the merged result.
+    /// Returns the `source.sha256` of a file with `extends`, `tls` or `clients`: a digest of the merged result.
     pub(crate) fn merged_digest(&self) -> String {
         let policy = &self.policy;
         let others = OtherPolicies {
@@ -135,6 +137,7 @@ impl Topology {
             min_healthy_time: policy.min_healthy_time,
             backup_dir: policy.backup_dir.as_deref(),
             reboot_program: self.driver.reboot_program(),
+            clients: self.clients.iter().map(|client| (client, client.pem.as_deref())).collect(),
         };
         match &self.tls {
             Some(tls) => sha256_of(&(self.stored(), others, &self.hooks, &tls.certificates)),

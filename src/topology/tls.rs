@@ -7,9 +7,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::base::amount::TimeSpan;
-use crate::base::input::{Input, decode};
+use crate::base::json::is_default;
 use crate::topology::SharedFiles;
-use crate::topology::paths::shortened;
+use crate::topology::paths::certificates_at;
 
 /// Lets etcdplan issue and renew the members' certificates. Paths are relative to this file.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
@@ -31,6 +31,10 @@ pub struct Tls {
     /// A separate CA for the connections among the members.
     #[serde(default)]
     pub peer: Option<Authority>,
+    /// Gives each member's host a client certificate for etcd's `root` user, so that etcdplan keeps its access when
+    /// authentication is on.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub admin: bool,
     /// The certificates in each CA file that could be read, as PEM. Plans store them in `requires`.
     #[serde(skip)]
     pub certificates: BTreeMap<String, String>,
@@ -63,6 +67,11 @@ pub(crate) enum TlsSide {
     Peers,
 }
 
+/// Nothing renews a certificate unasked, so a shorter one would expire before anybody notices.
+pub(crate) const SHORTEST_LIFETIME: TimeSpan = TimeSpan::minutes::<{ 24 * 60 }>();
+
+pub(crate) const LONGEST_LIFETIME: TimeSpan = TimeSpan::minutes::<{ 100 * 366 * 24 * 60 }>();
+
 const fn one_year() -> TimeSpan {
     TimeSpan::minutes::<{ 365 * 24 * 60 }>()
 }
@@ -93,19 +102,13 @@ impl Tls {
         (self.lifetime.0.as_secs() / 3).cast_signed()
     }
 
-    /// Reads the certificates of all CAs, and nothing else from their files: one may also hold a key. A file without
-    /// any refuses a plan, but no command that only reads the cluster.
+    /// Reads the certificates of all CAs. A file without any refuses a plan, but no command that only reads the cluster.
     pub(super) fn read_certificates(&mut self, folder: &Path, files: &mut dyn SharedFiles) {
         let mut seen = BTreeSet::new();
         for Authority { ca, trust, .. } in TlsSide::BOTH.map(|side| self.authority(side)) {
             for path in [ca].into_iter().chain(trust).filter(|path| seen.insert(path.clone())) {
-                let file = shortened(Path::new(""), &folder.join(&path), files);
-                let bytes = files.read(&file, Input::Credentials).unwrap_or_default();
-                let mut blocks = pem::parse_many(&*decode(&bytes).text).unwrap_or_default();
-                blocks.retain(|block| block.tag() == "CERTIFICATE");
-                if !blocks.is_empty() {
-                    self.certificates.insert(path, pem::encode_many(&blocks));
-                }
+                let pem = certificates_at(folder, &path, files);
+                self.certificates.extend(pem.map(|pem| (path, pem)));
             }
         }
     }

@@ -18,7 +18,7 @@ use crate::etcd_config::{SettingMistake, SettingName};
 use crate::topology::api_version::{USE_NEWEST, V1};
 use crate::topology::findings::TopologyFindings;
 use crate::topology::yaml_positions::escaped;
-use crate::topology::{DriverKind, MemberSpec, Topology, ZoneSpread, identity};
+use crate::topology::{DriverKind, MemberSpec, Topology, ZoneSpread, clients, identity};
 
 pub(super) use options::options;
 
@@ -73,6 +73,7 @@ pub(super) fn parts(file: &Topology, out: &mut TopologyFindings) {
 
     driver(file, out);
     provisioning::sections(file, out);
+    clients::validate(&file.clients, out);
     urls("/connect/endpoints", &file.connect.endpoints, UnixSocketPolicy::Never, out);
 
     // etcd allows `:` in a name. Without a `passwordFile` it is more likely etcdctl's `name:password`.

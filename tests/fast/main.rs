@@ -33,6 +33,7 @@ mod exploration;
 mod extends;
 mod failed_joins;
 mod familiar;
+mod first_day;
 mod flag_reference;
 mod flags;
 mod fleet;

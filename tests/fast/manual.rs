@@ -50,6 +50,7 @@ fn run(script: &str, folder: &Path, path: &str) -> String {
         .current_dir(folder)
         .env_clear()
         .env("PATH", format!("{}{path}", program.display()))
+        .env("HOME", folder)
         .env("LANG", "C.UTF-8")
         .stdin(Stdio::null())
         .output()
@@ -116,7 +117,10 @@ fn commands_are_right_usage() {
             // Keep away from the developer's real machines and data.
             let command = command.replace("192.0.2.11:2379", "127.0.0.1:1").replace("/var/", "");
             let command = command.replace("10.77.0.11:2379", "127.0.0.1:1");
-            let told = run(&command, TempDir::new().unwrap().path(), "");
+            let desk = TempDir::new().unwrap();
+            // The default file stands for `-f`. It is empty, so the command goes no further.
+            fs::write(desk.path().join("etcdplan.yaml"), "").unwrap();
+            let told = run(&command, desk.path(), "");
             assert!(!told.contains("[E0001]"), "{}: {command}\n{told}", page.display());
         }
     }
@@ -130,7 +134,8 @@ fn the_long_help_has_every_flag_of_a_command_in_the_manual() {
             .split(['\n', '`', '|', '#', '&'])
             .filter_map(|it| it.trim().strip_prefix("etcdplan "))
         {
-            let words: Vec<_> = line.split([' ', '=']).collect();
+            // The flags after `--` are those of etcdctl.
+            let words: Vec<_> = line.split([' ', '=']).take_while(|word| *word != "--").collect();
             let length =
                 if words[0] == "sandbox" || words.get(1) == Some(&"verify") { 2 } else { 1 };
             let command = words[..length.min(words.len())].join(" ");

@@ -26,6 +26,7 @@ mod divergence;
 mod doctor;
 mod drills;
 mod endpoints;
+mod etcdctl;
 mod fleets;
 mod hints;
 mod hooks;

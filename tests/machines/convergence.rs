@@ -69,13 +69,13 @@ const STATELESS: &[(&str, &str)] = &[
         "which plans are allowed, and how they are performed",
         "policy.minCanLose policy.copyDataAbove policy.maxLearnerLag policy.backup policy.backupDir policy.wipeRemoved
          policy.allowEvenVoters policy.allowOutage policy.zoneSpread policy.stepTimeout policy.minHealthyTime policy.onFailedJoin
-         policy.allowReverts policy.allowWeakerTLS members[].zone members[].data members[].protect",
+         policy.allowReverts policy.allowWeakerTLS members[].zone members[].data members[].protect clients[].name clients[].cert",
     ),
 ];
 
 /// The fields that need bare hosts, and that `provisions.rs` therefore checks.
 const PROVISIONS: &str =
-    "members[].address install.from tls.ca tls.caKey tls.trust tls.names tls.lifetime
+    "members[].address install.from tls.ca tls.caKey tls.trust tls.names tls.lifetime tls.admin
     tls.peer.ca tls.peer.caKey tls.peer.trust";
 
 /// The rows of the default trial: a setting and its revert, the record, drift, and a new data directory.

@@ -21,6 +21,7 @@ mod cuts;
 mod downgrades;
 mod durability;
 mod engine;
+mod etcdctl;
 mod first_starts;
 mod game_day;
 mod hard_recoveries;
@@ -40,6 +41,7 @@ mod pace;
 mod packages;
 mod pods;
 mod power_cuts;
+mod production;
 mod provisions;
 mod reboots;
 mod recordings;
@@ -235,6 +237,16 @@ const STORIES: &[Story] = &[
     Story { name: "own-second", run: provisions::second_cluster, layouts: &[DEBIAN] },
     // No private key reaches sudo's I/O log, and a member that leaves its host loses its keys, also after a kill.
     Story { name: "own-keys", run: provisions::keys, layouts: &[DEBIAN] },
+    // `docs/tasks/production.md` with real Patroni and Prometheus, which keep working through a replacement and a new CA.
+    Story { name: "production", run: production::page, layouts: &[DEBIAN] },
+    // Text, binary input, prompts and Ctrl-C pass through `etcdctl`, also under sudo's I/O log, and without a quorum.
+    Story {
+        name: "etcdctl",
+        run: etcdctl::story,
+        layouts: &[DEBIAN, STATIC_PODS, KUBESPRAY, CONFIG_FILE, COMPOSE],
+    },
+    // Authentication locks etcdplan out, `tls.admin` lets it in again, and its keys go with that line.
+    Story { name: "admin", run: etcdctl::admin, layouts: &[DEBIAN] },
     // A recovery does not continue beside a lost member whose peer port rejects etcdplan's certificate.
     Story { name: "own-lost", run: provisions::lost_member_returns, layouts: &[DEBIAN] },
     // An http cluster gets `tls`, then https URLs, and closes http.
@@ -418,6 +430,8 @@ fn run(name: &str, layout: &Layout, shows_output: bool) -> Result<(), Failed> {
     let file = File::create(&log)?;
     if name.starts_with("ansible::") {
         ansible::install();
+    } else if name.starts_with("production::") {
+        production::install();
     }
     let bed = if name.starts_with("upgrades::") || name.starts_with("good-changes::") {
         Bed::boot_with(&folder, layout.name, Some(&upgrades::first_etcd()))

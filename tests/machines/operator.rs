@@ -187,6 +187,11 @@ impl Run {
         self.child.try_wait().unwrap().is_some()
     }
 
+    /// Sends the signal of Ctrl-C.
+    pub(crate) fn interrupt(&mut self) {
+        succeed(Command::new("kill").args(["-INT", &self.child.id().to_string()]));
+    }
+
     pub(crate) fn kill(&mut self) {
         let _ = self.child.kill();
         let _ = self.child.wait();

@@ -34,6 +34,10 @@ pub(crate) fn first_steps(layout: &Layout) {
     );
     assert_eq!(file["members"][2]["host"]["address"], "cp3");
     assert_no_changes();
+    for target in [from_host, "-f bed.yaml"] {
+        etcdplan(&format!("etcdctl {target} -- endpoint health --cluster"), 0)
+            .mentions(&["10.77.0.13:2379 is healthy"]);
+    }
 
     let before = process(2);
     operator::plan("--restart h2 -o restart.json", 0);

@@ -234,8 +234,13 @@ impl Life {
                 host.process.as_ref().map(|process| (process.minor, &process.settings.peer_urls));
             let setup = (host.power, host.starts_at_boot, &host.defects, &host.stored);
             let setup = (setup, host.lacks, host.unconfigured, host.has_other_ca);
-            let setup =
-                (setup, &host.tls, &host.tls_records, host.process.as_ref().map(|it| &it.trusted));
+            let setup = (
+                setup,
+                &host.tls,
+                &host.admin,
+                &host.tls_records,
+                host.process.as_ref().map(|it| &it.trusted),
+            );
             format!(
                 "{number} {} {data:?} {process:?} {} {setup:?}",
                 host.installed,

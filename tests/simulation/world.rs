@@ -128,6 +128,8 @@ pub struct Host {
     pub previous_binary: Option<u16>,
     /// By `Side`.
     pub tls: [TlsFiles; 2],
+    /// The certificate and the key of `tls.admin`.
+    pub admin: TlsFiles,
     /// What etcdplan has recorded about each TLS file. The world does not read that.
     pub tls_records: BTreeMap<String, serde_json::Value>,
     /// How far its clock is ahead. Only certificates are judged by that clock.

@@ -6,6 +6,7 @@ use crate::apply::operator::Operator;
 use crate::apply::session::ApplySession;
 use crate::backend::{Backend, Clock as _, Etcd as _, EtcdCall};
 use crate::base::finding::{Code, Finding};
+use crate::base::local_path::local_path;
 use crate::base::version::Version;
 use crate::cluster::action::Action;
 use crate::progress::stale::health::check_survived;
@@ -15,7 +16,8 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     pub(super) async fn back_up(&mut self, action: &Action, dir: &str) -> Result<(), Finding> {
         let plan = self.plan;
         let observation = &self.progress.last_observation;
-        let folder = Path::new(&plan.source.file).parent().unwrap_or(Path::new("")).join(dir);
+        let folder =
+            local_path(Path::new(&plan.source.file).parent().unwrap_or(Path::new("")), dir);
         let cluster_name = plan.topology.cluster.name.replace('/', "_");
         let file =
             folder.join(format!("{cluster_name}-{}-{}.db", plan.base.cluster_id, plan.plan_id));

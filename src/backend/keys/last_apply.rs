@@ -24,7 +24,9 @@ use crate::evidence::settings_record::SettingsRecord;
 
 use settings::{LastApplySettings, forget_noted_starts, settings_to_store};
 
-pub(crate) use settings::{has_noted_starts, note_start, settings, write_settings};
+pub(crate) use settings::{
+    cluster_name_in, has_noted_starts, note_start, settings, write_settings,
+};
 
 /// The value of the last-apply key. All parts share one value. An earlier release therefore drops those that it does
 /// not know with its first write, and never leaves a stale one.

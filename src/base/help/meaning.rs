@@ -115,6 +115,8 @@ pub enum HintTask {
     RenewCa,
     /// Add the printed `tls.peer`.
     SeparatePeers,
+    /// Give this listed client a new certificate.
+    IssueClient(String),
     /// Spell out the members' http URLs.
     KeepHttpUrls,
 

@@ -19,6 +19,7 @@ pub enum StockHint {
     FreeSpace,
     Recover,
     LookElsewhere,
+    LogInAsRoot,
     NameKeyPair,
     NameTrustedCertificate,
     RenewInPlace,
@@ -47,6 +48,9 @@ impl From<StockHint> for Hint {
             StockHint::LookElsewhere => HintPremise::OtherEndpoints.say(
                 "if only this machine cannot reach the members: run the command elsewhere, or pass `--endpoints`",
             ).asks(HintTask::PassEndpoints).changes_flags(),
+            StockHint::LogInAsRoot => Self::new(
+                "set `tls.admin: true` in the file and apply it, or log in as a user with the `root` role: `--user` and ETCDPLAN_PASSWORD",
+            ),
             StockHint::NameKeyPair => Self::new("name both: `--cert` and `--key`, or `connect.certFile` and `keyFile`"),
             StockHint::NameTrustedCertificate => Self::new(
                 "use a client certificate signed by a CA in the server's --trusted-ca-file: `--cert` and `--key`",

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use crate::base::finding::{Code, Finding};
+use crate::base::local_path::local_path;
 use crate::cli::args::BackupArgs;
 use crate::cli::file::LoadedTopology;
 use crate::cli::fleet::{Fleet, resolved};
@@ -12,7 +13,7 @@ use crate::report::code;
 /// Returns the directory for the backup, from the arguments or `policy.backupDir`. An empty path means the working
 /// directory.
 pub(super) fn folder(args: &BackupArgs, wanted: Option<&LoadedTopology>) -> PathBuf {
-    let of_file = || Some(wanted?.folder().join(wanted?.policy.backup_dir.as_ref()?));
+    let of_file = || Some(local_path(&wanted?.folder(), wanted?.policy.backup_dir.as_ref()?));
     args.destination().map(Path::to_owned).or_else(of_file).unwrap_or_default()
 }
 

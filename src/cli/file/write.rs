@@ -2,7 +2,7 @@
 
 use std::fs::{self, File};
 use std::io::{self, Write as _};
-use std::os::unix::fs::PermissionsExt as _;
+use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _};
 use std::path::Path;
 
 use tempfile::NamedTempFile;
@@ -66,6 +66,26 @@ pub(in crate::cli) fn replace(path: &Path, text: &str, mode: u32) -> Result<(), 
         file.persist(path).map(drop).map_err(|error| error.error)
     };
     write().map_err(|error| unwritable(path, &error))
+}
+
+/// Writes a file that must not exist yet. The umask applies to `mode`.
+pub(in crate::cli) fn create(path: &Path, text: &str, mode: u32) -> Result<(), Finding> {
+    check_is_new(path)?;
+    let write = || {
+        let mut new = File::options().write(true).create_new(true).mode(mode).open(path)?;
+        // A partial file would block the next attempt.
+        let written = new.write_all(text.as_bytes()).and_then(|()| new.sync_all());
+        written.inspect_err(|_| drop(fs::remove_file(path)))
+    };
+    write().map_err(|error| unwritable(path, &error))
+}
+
+pub(in crate::cli) fn check_is_new(path: &Path) -> Result<(), Finding> {
+    if path.symlink_metadata().is_err() {
+        return Ok(());
+    }
+    Err(unwritable(path, &"it exists already")
+        .help("this command does not overwrite files: choose another name"))
 }
 
 /// Whether a file is safe to overwrite: it is empty, or an earlier plan.

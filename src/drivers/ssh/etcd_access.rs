@@ -72,11 +72,13 @@ impl CredentialSource for HostCredentials {
 }
 
 impl SshGateway {
-    /// Creates a client for the cluster of a topology file. `folder` is the directory of that file.
+    /// Creates a client for the cluster of a topology file. `folder` is the directory of that file, and `files` has
+    /// those of the `settings` that are only in memory.
     pub(crate) async fn connect(
         topology: &Topology,
         folder: &Path,
         settings: Settings,
+        files: PemFiles,
         terminal: Arc<dyn LoginTerminal>,
     ) -> Result<Cluster, Finding> {
         let access = topology.connect.ssh_access();
@@ -90,7 +92,7 @@ impl SshGateway {
         }
 
         if !access.credentials || !needs_credentials(&settings) {
-            return gateway.client(settings, PemFiles::default());
+            return gateway.client(settings, files);
         }
 
         let source = HostCredentials { gateway, topology: topology.clone(), settings };

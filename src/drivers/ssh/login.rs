@@ -19,6 +19,7 @@ use tempfile::TempDir;
 use tokio::process::Command;
 
 use crate::base::finding::{Code, Finding};
+use crate::base::local_path::local_path;
 use crate::base::url::Url;
 use crate::drivers::LoginTerminal;
 use crate::drivers::ssh::shell::{
@@ -93,7 +94,7 @@ pub(super) struct NoRootShell {
 impl SshLogin {
     /// Creates a login from the file's ssh settings. `folder` is the directory of the topology file.
     pub(super) fn new(settings: Ssh, folder: &Path) -> Self {
-        let config_file = settings.config_file.map(|file| folder.join(file));
+        let config_file = settings.config_file.map(|file| local_path(folder, &file));
         Self { user: settings.user, config_file, socket: None, sibling: None, terminal: None }
     }
 
@@ -263,10 +264,18 @@ impl SshDestination {
         let as_root = format!(
             r#"cd /; export LC_ALL=C; [ "$(id -u)" = 0 ] && exec sh -c "$0"; exec sudo {sudo_options} sh -c "$0""#
         );
+        self.spawn_command(&format!("sh -c '{as_root}' '{FIRST_COMMAND}'"))
+    }
+
+    /// Starts ssh with a shell of the user who logs in.
+    pub(super) fn spawn_without_sudo(&self) -> Result<RootShell, Finding> {
+        self.spawn_command("sh -s")
+    }
+
+    fn spawn_command(&self, command: &str) -> Result<RootShell, Finding> {
         debug_log::note(format_args!("starting ssh to {}", self.host));
         let mut ssh = Command::new("ssh");
-        ssh.args(self.options()).args(["--", &self.name]);
-        ssh.arg(format!("sh -c '{as_root}' '{FIRST_COMMAND}'"));
+        ssh.args(self.options()).args(["--", &self.name, command]);
         RootShell::spawn(without_password(&mut ssh))
             .map_err(|error| cannot_work(&self.host, "cannot run `ssh`").detail(error))
     }

@@ -15,6 +15,7 @@ mod crashes;
 mod credentials;
 mod database;
 mod disks;
+mod etcdctl;
 mod facts;
 mod file_owners;
 mod file_times;
@@ -73,6 +74,8 @@ use session::{ProbeSession, question};
 
 pub(super) use boot::boot_id;
 pub(super) use credentials::{CredentialProbe, EtcdOnHost, kubeadm_certificates};
+pub(crate) use etcdctl::ClusterIdentity;
+pub(super) use etcdctl::{Greeting, Service};
 pub(super) use file_owners::read_installation;
 pub(super) use installation::InstallationTemplate;
 pub(super) use peer_connections::peers_have_connected;

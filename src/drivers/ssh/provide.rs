@@ -124,7 +124,11 @@ impl SshDriver {
         records.iter().filter(|it| !it.forgets).for_each(|it| script.write_record(&it.record));
         // Keys come before their certificates. One that shares a file with its certificate is written with it.
         for (path, key) in keys.iter().filter(|(path, _)| tls.iter().all(|it| it.path != **path)) {
-            script.write_key(path, String::new(), key, user);
+            let is_admin = tls
+                .iter()
+                .filter_map(TlsWrite::certificate)
+                .any(|it| it.is_admin && it.key_path == **path);
+            script.write_key(path, String::new(), key, if is_admin { "root" } else { user });
         }
         for write in tls {
             match &write.content {

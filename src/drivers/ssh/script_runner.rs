@@ -14,7 +14,7 @@ use crate::drivers::script::{Script, UNLIMITED, probe_functions, quote, with_std
 use crate::drivers::ssh::dialer::Dialer;
 use crate::drivers::ssh::login::{NoRootShell, SshLogin, lost_connection};
 use crate::drivers::ssh::recent_answers::RecentAnswers;
-use crate::drivers::ssh::shell::{RootShell, SSH_FAILED, ShellFailure};
+use crate::drivers::ssh::shell::{RootShell, SSH_FAILED, ShellFailure, ShellStreams};
 use crate::evidence::debug_log::{self, LoggedOperation};
 
 /// How long a shell may take to begin a script.
@@ -255,6 +255,12 @@ impl RunningScript {
     pub(super) async fn lines(self) -> Result<Vec<String>, Finding> {
         let mut lines = Vec::new();
         self.finish(|line| lines.push(line)).await.map(|()| lines)
+    }
+
+    /// Leaves the connection to the caller, for a script that ends the shell.
+    pub(super) fn into_streams(mut self) -> ShellStreams {
+        self.logged.end("started");
+        self.shell.into_streams()
     }
 
     fn explain(&mut self, broken: ShellFailure) -> Finding {

@@ -55,6 +55,14 @@ pub(super) struct RootShell {
     mark: String,
 }
 
+/// The ssh process of a shell whose last script speaks a protocol of its own.
+pub(super) struct ShellStreams {
+    pub ssh: Child,
+    pub input: ChildStdin,
+    pub output: BufReader<ChildStdout>,
+    pub errors: ChildStderr,
+}
+
 /// The reason why a root shell can no longer be used.
 #[derive(Debug)]
 pub(super) enum ShellFailure {
@@ -201,6 +209,10 @@ impl RootShell {
     /// Makes the shell ready for another script, after [`line`](Self::line) has returned `None`.
     pub(super) async fn rearm(mut self) -> Option<Self> {
         self.input.write_all(self.mark.as_bytes()).await.ok().map(|()| self)
+    }
+
+    pub(super) fn into_streams(self) -> ShellStreams {
+        ShellStreams { ssh: self.ssh, input: self.input, output: self.output, errors: self.errors }
     }
 
     async fn ended(&mut self, limit: Duration) -> ShellFailure {

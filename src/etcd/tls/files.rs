@@ -67,6 +67,12 @@ impl PemFiles {
         Ok(CertifiedKey::new(chain, secret))
     }
 
+    /// Returns the public half of the private key in a file, as a `SubjectPublicKeyInfo` in DER.
+    pub(crate) fn public_key(&self, key: &Path) -> Result<Vec<u8>, Finding> {
+        let secret = private_key(key, &self.read(key)?)?;
+        Ok(secret.public_key().ok_or_else(|| unusable(key, "it has no public key"))?.to_vec())
+    }
+
     fn read(&self, file: &Path) -> Result<String, Finding> {
         let bytes = match self.0.get(file) {
             Some(bytes) => Ok(bytes.clone()),

@@ -16,6 +16,7 @@ use x509_parser::time::ASN1Time;
 
 use crate::base::p521::ALGORITHMS;
 use crate::base::url::Url;
+use crate::etcd::tls::requests::CertificateRequests;
 
 /// The CAs whose certificates are accepted.
 #[derive(Debug)]
@@ -27,7 +28,10 @@ pub(super) struct TrustStore {
 
 /// The last handshake with each URL.
 #[derive(Debug, Default)]
-pub(in crate::etcd) struct Handshakes(Mutex<BTreeMap<Url, (Instant, HandshakeResult)>>);
+pub(in crate::etcd) struct Handshakes {
+    shown: Mutex<BTreeMap<Url, (Instant, HandshakeResult)>>,
+    pub(in crate::etcd) requests: CertificateRequests,
+}
 
 /// What a server has sent in a handshake.
 #[derive(Clone, Debug)]
@@ -62,7 +66,7 @@ impl Handshakes {
     }
 
     fn all(&self) -> MutexGuard<'_, BTreeMap<Url, (Instant, HandshakeResult)>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.shown.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

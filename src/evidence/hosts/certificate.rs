@@ -1,5 +1,7 @@
 //! Reads the TLS certificates of members.
 
+use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
@@ -15,6 +17,11 @@ use crate::base::json::is_default;
 use crate::base::p521::ALGORITHMS;
 use crate::base::url::canonical_host;
 use crate::etcd_config::KeyAlgorithm;
+
+thread_local! {
+    /// The signatures that were checked, by the certificate and the CA. A plan asks about each pair hundreds of times.
+    static SIGNATURES: RefCell<BTreeMap<(String, String), bool>> = RefCell::default();
+}
 
 /// The fields of a certificate that the checks need.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
@@ -145,7 +152,8 @@ impl Certificate {
             || self.public_key().is_some_and(|key| Some(key) == other.public_key())
     }
 
-    fn public_key(&self) -> Option<Vec<u8>> {
+    /// Returns the `SubjectPublicKeyInfo`, in DER.
+    pub(crate) fn public_key(&self) -> Option<Vec<u8>> {
         let der = self.to_der();
         let (_, certificate) = parse_x509_certificate(&der).ok()?;
         Some(certificate.public_key().raw.to_vec())
@@ -219,6 +227,14 @@ impl Certificate {
     /// Whether `ca` signed this certificate. Returns `None` if the algorithm is unsupported, or if an earlier release
     /// recorded the certificates.
     fn has_signature_of(&self, ca: &Self) -> Option<bool> {
+        let pair = (self.der.clone(), ca.der.clone());
+        SIGNATURES.with_borrow_mut(|checked| match checked.get(&pair) {
+            Some(is_signed) => Some(*is_signed),
+            None => Some(*checked.entry(pair).or_insert(self.verify_signature(ca)?)),
+        })
+    }
+
+    fn verify_signature(&self, ca: &Self) -> Option<bool> {
         let (own_der, ca_der) =
             (BASE64_STANDARD.decode(&self.der).ok()?, BASE64_STANDARD.decode(&ca.der).ok()?);
         let (_, own) = parse_x509_certificate(&own_der).ok()?;

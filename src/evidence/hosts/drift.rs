@@ -1,12 +1,12 @@
 //! How a member's settings differ from what the topology file asks for.
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
 
 use crate::base::url::{Url, UrlSet, Urls};
-use crate::etcd_config::{SettingName, SettingValues, StoredSettings};
+use crate::etcd_config::{SettingName, StoredSettings};
 use crate::evidence::closed_listeners::ClosedListeners;
 use crate::evidence::hosts::HostFacts;
+use crate::evidence::hosts::variables::variables_on;
 use crate::evidence::secret_values;
 use crate::topology::MemberSpec;
 
@@ -34,7 +34,7 @@ impl MemberDrift {
     /// Compares an entry with the stored and running settings on its host. `closed` has the listeners that the file
     /// closes.
     pub(crate) fn between(entry: &MemberSpec, closed: &ClosedListeners, facts: &HostFacts) -> Self {
-        let (mut wanted, mut from_file) = (variables(entry), BTreeMap::new());
+        let (mut wanted, mut from_file) = (variables_on(entry, facts), BTreeMap::new());
         secret_values::withhold(&mut wanted);
         let stored = facts.stored.as_ref().map(StoredSettings::values);
         let is_stale = stored.is_some() && facts.process.is_some() && facts.running().is_none();
@@ -148,38 +148,12 @@ fn own_field(entry: &MemberSpec, key: &SettingName) -> Option<String> {
     fields.into_iter().find(|(own, _)| own == key)?.1
 }
 
-/// Returns an entry's `host.env`, with `${name}` and `${address}` expanded.
-pub(crate) fn variables(entry: &MemberSpec) -> SettingValues {
-    let variables = entry.host.env.iter().map(|(name, value)| {
-        let mut value = value.replace("${name}", &entry.name);
-        if name.starts_with("ETCD_LISTEN_") {
-            value = with_listen_address(&value, entry);
-        }
-        let value = value.replace("${address}", entry.address());
-        // A line break would start another setting. Only a recovery accepts a value with several lines.
-        (SettingName::from_variable(name), value.lines().collect::<Vec<_>>().join(" "))
-    });
-    variables.collect()
-}
-
 /// Returns the listen URLs of an entry, whether they are its own or the defaults.
 pub(crate) fn listeners_of(entry: &MemberSpec) -> [(SettingName, &Urls); 2] {
     [
         (SettingName::LISTEN_PEER_URLS, &entry.host.listen_peer_urls),
         (SettingName::LISTEN_CLIENT_URLS, &entry.host.listen_client_urls),
     ]
-}
-
-/// Expands `${address}` in listen URLs to an IP address of the member, or `localhost`. etcd listens only on IP
-/// addresses, and `host.address` is often a name that only ssh knows.
-fn with_listen_address(urls: &str, entry: &MemberSpec) -> String {
-    let advertised = entry.peer_urls.iter().chain(&entry.client_urls).map(Url::host);
-    let mut hosts = [entry.address()].into_iter().chain(advertised);
-    let usable = hosts.find(|host| *host == "localhost" || host.parse::<IpAddr>().is_ok());
-
-    let Some(host) = usable else { return urls.to_owned() };
-    let host = if host.contains(':') { format!("//[{host}]:") } else { format!("//{host}:") };
-    urls.replace("//${address}:", &host).replace("//[${address}]:", &host)
 }
 
 /// Whether a process that listens on `present` serves `wanted`.

@@ -91,7 +91,7 @@ pub(crate) struct HostReadiness {
     /// The file accesses that SELinux would deny to the unit.
     #[serde(skip_serializing_if = "is_default")]
     pub selinux: Selinux,
-    /// The files that etcd reads, by their paths on the host.
+    /// The files that etcd reads, and the certificates of its clients there, by their paths on the host.
     pub files: BTreeMap<String, FileState>,
     /// The files that have changed since the running etcd read them, by their paths on the host.
     #[serde(skip_serializing_if = "is_default")]
@@ -107,8 +107,18 @@ pub(crate) struct HostReadiness {
     pub generated_keys: BTreeSet<String>,
     /// The sockets on the ports that etcd listens on.
     pub listeners: Vec<ListeningSocket>,
+    /// Who is connected to the member's client ports. Only a recording has this.
+    #[serde(skip_serializing_if = "is_default")]
+    pub connected: Vec<ConnectedClient>,
     /// The result of connecting to the `host:port` of each other member.
     pub reach: BTreeMap<String, PeerReachability>,
+}
+
+/// An address that has a connection to one of a member's client ports.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+pub(crate) struct ConnectedClient {
+    pub port: u16,
+    pub from: String,
 }
 
 /// Which hosts a probe tests for a start and a stop. Those tests start etcd's programs, and cost more than all else.

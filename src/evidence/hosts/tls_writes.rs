@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::base::json::is_default;
 use crate::cluster::member::Name;
 use crate::evidence::hosts::Certificate;
 use crate::topology::TlsSide;
@@ -16,7 +17,9 @@ const EFFECT: &str = "write ";
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct TlsWrite {
+    /// The member that uses the file.
     pub member: Name,
+    /// The address of its host.
     pub host: String,
     /// The file's path on the host.
     pub path: String,
@@ -46,6 +49,9 @@ pub struct NewCertificate {
     /// The path of its key on the host.
     pub key_path: String,
     pub(crate) key: CertifiedKey,
+    /// Whether it is the client certificate of `tls.admin`, whose key only root may read.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_admin: bool,
     /// The intermediate CAs that it is sent with besides those in the topology file, as PEM.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub further_chain: Vec<String>,
@@ -129,6 +135,7 @@ pub struct NewAuthorities {
 }
 
 impl TlsWrite {
+    /// Returns `None` for a CA file.
     pub const fn certificate(&self) -> Option<&NewCertificate> {
         if let TlsContent::Certificate(certificate) = &self.content {
             Some(certificate)
@@ -137,6 +144,7 @@ impl TlsWrite {
         }
     }
 
+    /// Returns `None` for a certificate.
     pub const fn authorities(&self) -> Option<&NewAuthorities> {
         if let TlsContent::Authorities(authorities) = &self.content {
             Some(authorities)
@@ -155,6 +163,11 @@ impl TlsWrite {
         let certificate =
             self.certificate().filter(|it| !matches!(it.key, CertifiedKey::Kept(_)))?;
         Some(&certificate.key_path)
+    }
+
+    /// Whether the write gives a host its first `tls.admin` certificate.
+    pub(crate) fn adds_admin(&self) -> bool {
+        self.certificate().is_some_and(|new| new.is_admin && new.reason == ReasonToIssue::Missing)
     }
 
     /// Returns why a certificate is issued, or `None` for a CA file.

@@ -19,14 +19,14 @@ use crate::plan::start_settings::StartSettings;
 use crate::topology::TlsSide;
 
 /// A member with its settings at one moment.
-struct MemberAt<'a> {
-    facts: &'a HostFacts,
-    values: SettingValues,
-    source: CaSource,
+pub(super) struct MemberAt<'a> {
+    pub facts: &'a HostFacts,
+    pub values: SettingValues,
+    pub source: CaSource,
 }
 
 impl MemberAt<'_> {
-    const fn port(&self, side: TlsSide) -> Port<'_> {
+    pub(super) const fn port(&self, side: TlsSide) -> Port<'_> {
         Port::on_host(side, &self.values, self.facts, self.source)
     }
 }
@@ -156,12 +156,12 @@ impl PreflightChecker<'_> {
         self.jobs.iter().rfind(|job| job.starts() && job.member == *member)
     }
 
-    fn present(&self, member: &LiveMember) -> Option<MemberAt<'_>> {
+    pub(super) fn present(&self, member: &LiveMember) -> Option<MemberAt<'_>> {
         let facts = self.hosts.facts_of_member(member.id)?;
         Some(MemberAt { facts, values: facts.settings_in_use()?, source: CaSource::Loaded })
     }
 
-    fn started(&self, job: &Job) -> Option<MemberAt<'_>> {
+    pub(super) fn started(&self, job: &Job) -> Option<MemberAt<'_>> {
         let facts = self.facts(job).ok()?;
         let values = if self.plan.reboots_hosts() {
             facts.settings()?

@@ -181,7 +181,9 @@ pub(super) fn closes_listeners(start: &StartContext<'_>) -> Vec<Finding> {
 /// Refuses a start that would begin to listen on all addresses only because no address was found for its host name. A
 /// member that is new on its host has no listener to widen, and gets a warning.
 pub(super) fn listens_no_wider(start: &StartContext<'_>) -> Vec<Finding> {
-    let guessed: Vec<_> = start.job.entry.iter().flat_map(MemberSpec::guessed_listeners).collect();
+    let Some(entry) = &start.job.entry else { return Vec::new() };
+    let mut guessed: Vec<_> = entry.listeners_without_address().collect();
+    entry.guessed_listeners().for_each(|setting| guessed.push(setting));
     let open_ports = |urls: &Option<String>| -> BTreeSet<_> {
         let urls = Urls::from_setting(urls.as_deref().unwrap_or_default());
         urls.iter().filter(|url| url.is_wildcard()).map(Url::port).collect()

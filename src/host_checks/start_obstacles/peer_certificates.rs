@@ -2,7 +2,9 @@
 
 use crate::access::chain::{ChainFault, KeyPurpose};
 use crate::access::port::{CaSource, Port, PortFile, Rejection};
+use crate::base::amount::date;
 use crate::base::finding::{Code, Finding};
+use crate::base::help::HintTask;
 use crate::base::url::Url;
 use crate::cluster::member::Name;
 use crate::etcd_config::{SettingName, SettingValues};
@@ -36,6 +38,8 @@ enum HandshakeFault {
     Untrusted,
     /// A trusted CA has expired. A rolling restart cannot repair that.
     ExpiredCa,
+    /// By the clock of the member that checks it, a certificate has not begun.
+    Clock,
     /// The certificate is trusted, but has none of the allowed names.
     Name,
 }
@@ -72,6 +76,10 @@ pub(crate) fn peers_accept(
     let refusal = Code::WouldBreakPeerTls.refusal(message).details(lines);
     if faults.iter().any(|fault| fault.kind == HandshakeFault::ExpiredCa) {
         return Some(refusal.help(AFTER_THE_CA));
+    }
+    if faults.iter().any(|fault| fault.kind == HandshakeFault::Clock) {
+        let help = "correct the clock that is wrong, or wait until then";
+        return Some(refusal.help(HintTask::CorrectClocks.say(help)));
     }
     if faults.iter().any(|fault| fault.kind == HandshakeFault::Name) {
         return Some(refusal.help("allow a name that the peer certificates of all members have"));
@@ -146,6 +154,11 @@ fn rejects(
         }
         Rejection::Chain(ChainFault::Expired(ca)) => {
             format!("`{}` in {of_owner} has expired", ca.subject.name)
+        }
+        Rejection::Chain(fault @ ChainFault::NotYetValid(_)) => {
+            let now = date(verifier.facts.readiness.time?);
+            let line = format!("{fault}, and the clock of {} shows {now}", verifier.name);
+            return Some(HandshakeFailure { line, kind: HandshakeFault::Clock });
         }
         Rejection::Chain(fault) => format!("{} rejects {of_owner}: {fault}", verifier.name),
     };

@@ -131,3 +131,27 @@ fn a_switch_of_the_scheme_closes_no_client_listener() {
     let deleted = with_client_urls(&apart, &apart, other);
     assert_eq!(listeners(&deleted), [format!("ETCD_LISTEN_CLIENT_URLS={other}")]);
 }
+
+#[test]
+fn address_in_a_listener_is_the_hosts_own_for_its_name() {
+    for (addresses, expected) in
+        [(&["192.168.0.4"][..], "192.168.0.4"), (&["fd00::4"], "[fd00::4]"), (&[], "0.0.0.0")]
+    {
+        let mut bed = with_name(Bed::replacement(), 4, addresses);
+        "host.example".clone_into(&mut bed.topology.members[2].host.address);
+        "host.example".clone_into(&mut bed.hosts.0[3].host);
+        bed.topology.members[2]
+            .host
+            .env
+            .insert("ETCD_LISTEN_METRICS_URLS".into(), "http://${address}:2381".into());
+        let written = listeners(&bed);
+        assert!(
+            written.contains(&format!("ETCD_LISTEN_METRICS_URLS=http://{expected}:2381")),
+            "{written:?}"
+        );
+        assert_eq!(
+            bed.findings().contains("ETCD_LISTEN_METRICS_URLS=http://0.0.0.0"),
+            addresses.is_empty()
+        );
+    }
+}

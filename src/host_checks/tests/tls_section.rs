@@ -13,20 +13,20 @@ use crate::report::Depth;
 use crate::report::text::text;
 use crate::report::view::printed_report;
 
-const NOW: i64 = 1_800_000_000;
-const DAY: i64 = 86_400;
-const CA: &str = "/pki/ca.crt";
+pub(super) const NOW: i64 = 1_800_000_000;
+pub(super) const DAY: i64 = 86_400;
+pub(super) const CA: &str = "/pki/ca.crt";
 const PEER_CA: &str = "/pki/peer-ca.crt";
 const PEER: &str = "/pki/peer.crt";
-const SERVER: &str = "/pki/server.crt";
+pub(super) const SERVER: &str = "/pki/server.crt";
 
-fn root(name: &str) -> Issued {
+pub(super) fn root(name: &str) -> Issued {
     Issued::new(ca(name), None)
 }
 
 impl Bed {
     /// m1 to m3 have certificates from the first CA of `chain`, and trust only that one. The file names the whole chain.
-    fn with_tls(wanted: &str, chain: &[&Issued]) -> Self {
+    pub(super) fn with_tls(wanted: &str, chain: &[&Issued]) -> Self {
         let mut bed = Self::new(wanted).with_listeners();
         for host in 1..=4 {
             bed.host(host).readiness.time = Some(NOW);
@@ -52,7 +52,12 @@ impl Bed {
         bed
     }
 
-    fn issue_all(&mut self, chain: &[&Issued], names: &[&str], (begins, expires): (i64, i64)) {
+    pub(super) fn issue_all(
+        &mut self,
+        chain: &[&Issued],
+        names: &[&str],
+        (begins, expires): (i64, i64),
+    ) {
         for host in 1..=3 {
             let address = format!("10.0.0.{host}");
             let fields = dated(leaf("member", &[names, &[&address]].concat()), begins, expires);
@@ -66,7 +71,7 @@ impl Bed {
         }
     }
 
-    fn put(&mut self, path: &str, cas: &[&Issued]) {
+    pub(super) fn put(&mut self, path: &str, cas: &[&Issued]) {
         for host in 1..=3 {
             self.host(host)
                 .readiness
@@ -76,7 +81,7 @@ impl Bed {
     }
 
     /// The first of the `files` is `ca`, and the others are in `trust`.
-    fn set_tls(&mut self, more: &str, files: &[&[&Issued]]) {
+    pub(super) fn set_tls(&mut self, more: &str, files: &[&[&Issued]]) {
         let trust: Vec<_> = (1..files.len()).map(|number| format!("f{number}")).collect();
         let section = format!("{{ ca: f0, caKey: key, trust: [{}], {more} }}", trust.join(", "));
         let tls = self.topology.tls.insert(serde_yaml::from_str(&section).unwrap());
@@ -85,12 +90,12 @@ impl Bed {
         self.topology.members.iter_mut().for_each(|entry| entry.host.has_tls_section = true);
     }
 
-    fn planned(&self) -> Plan {
+    pub(super) fn planned(&self) -> Plan {
         self.refreshed(&<_>::default())
     }
 
     /// Plans, and gives the hosts the plan's CA files and records.
-    fn apply_trust(&mut self) -> Plan {
+    pub(super) fn apply_trust(&mut self) -> Plan {
         let plan = self.planned();
         assert!(plan.applyable, "{}", shown(&plan));
         let section = plan.hosts.clone().unwrap();
@@ -113,13 +118,13 @@ impl Bed {
     }
 
     #[track_caller]
-    fn assert_refuses(&self, code: &str, words: &str) {
+    pub(super) fn assert_refuses(&self, code: &str, words: &str) {
         let plan = self.planned();
         assert!(!plan.applyable && codes(&plan.findings).contains(code), "{}", shown(&plan));
         assert_says(&plan, words);
     }
 
-    fn kill(&mut self, host: usize) {
+    pub(super) fn kill(&mut self, host: usize) {
         self.live.members[host - 1].health = Health::Dead;
         self.host(host).process = None;
     }
@@ -135,14 +140,14 @@ impl Bed {
 }
 
 /// The plan as text, on one line.
-fn shown(plan: &Plan) -> String {
+pub(super) fn shown(plan: &Plan) -> String {
     let all =
         anstream::adapter::strip_str(&text(&printed_report(plan), Depth::Verbose)).to_string();
     all.split_whitespace().collect::<Vec<_>>().join(" ").replace('`', "")
 }
 
 #[track_caller]
-fn assert_says(plan: &Plan, words: &str) {
+pub(super) fn assert_says(plan: &Plan, words: &str) {
     assert!(shown(plan).contains(words), "no `{words}` in: {}", shown(plan));
 }
 
@@ -308,6 +313,15 @@ fn one_slow_clock_blocks_no_repair() {
     bed.host(2).readiness.files.insert(SERVER.into(), FileState::Missing);
     let plan = bed.repair(false).unwrap();
     assert!(plan.applyable && plan.tls_writes().len() == 1, "{}", shown(&plan));
+}
+
+#[test]
+fn a_slow_clock_that_rejects_a_peer_is_named() {
+    let own = root("own");
+    let mut bed = Bed::with_tls("m1 m2 m4", &[&own]);
+    bed.host(4).readiness.time = Some(NOW - 30 * DAY);
+    bed.assert_refuses("E0522", "the clock of m4 shows");
+    bed.assert_refuses("E0522", "correct the clock that is wrong");
 }
 
 #[test]

@@ -33,7 +33,8 @@ impl ClusterTls<'_> {
                 content,
             })
         };
-        files_of(member).filter(|file| member.may_write(&file.path)).filter_map(write).collect()
+        let own = files_of(member).filter(|file| member.may_write(&file.path)).filter_map(write);
+        own.chain(self.admin_write(member)).collect()
     }
 
     fn new_certificate(
@@ -79,6 +80,7 @@ impl ClusterTls<'_> {
             is_for_clients: is_for(KeyPurpose::Client),
             key_path: file.key_path.clone(),
             key,
+            is_admin: false,
             further_chain: further_chain(issuer, old.or(peers.first().copied())),
         })
     }

@@ -1,17 +1,12 @@
 //! Whether the file's CAs can issue certificates that work.
 
-use std::time::Duration;
-
 use crate::access::chain::KeyPurpose;
 use crate::base::amount::date;
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{HintFlag, HintPremise, HintSubcommand, HintTask};
 use crate::evidence::hosts::{Certificate, TlsWrite};
 use crate::host_checks::tls_files::members::{ClusterTls, MemberTls};
-use crate::topology::TlsSide;
-
-/// Nothing renews a certificate but an apply, so a shorter one would expire before anybody notices.
-const SHORTEST_LIFETIME: Duration = Duration::from_hours(24);
+use crate::topology::{SHORTEST_LIFETIME, TlsSide};
 
 /// Returns the findings about the CAs and the lifetime. If the file's faults `can_wait`, one that these writes do not
 /// depend on is only a warning.
@@ -40,7 +35,7 @@ pub(super) fn findings(
 
 fn short_lifetime(cluster: &ClusterTls<'_>) -> Option<Finding> {
     let lifetime = cluster.tls.lifetime;
-    (lifetime.0 < SHORTEST_LIFETIME).then(|| {
+    (lifetime < SHORTEST_LIFETIME).then(|| {
         Code::CannotIssue
             .refusal(format!("`tls.lifetime` is {lifetime}, which is less than a day"))
             .detail("only `apply` renews certificates, so clients would soon be locked out")

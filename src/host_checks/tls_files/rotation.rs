@@ -249,8 +249,9 @@ impl SideChange<'_> {
                 "clients keep their certificates, but need the renewed certificate of {cas} before their copy expires"
             )
         });
-        (!needs.is_empty()).then(|| {
-            Code::ClientsMustFollow.warning("this plan changes the cluster's CAs").details(needs)
-        })
+        let warning = Code::ClientsMustFollow.warning("this plan changes the cluster's CAs");
+        let help = HintPremise::Later
+            .say("`etcdplan issue` renews an application's certificate, and writes every CA that it must trust");
+        (!needs.is_empty()).then(|| warning.details(needs).help(help))
     }
 }

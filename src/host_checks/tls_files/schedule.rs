@@ -48,7 +48,7 @@ impl Schedule<'_> {
             let cas = cluster.ca_writes_for_new(member, &writes, begins_a_cluster);
             let all = cas.into_iter().chain(cluster.certificate_writes(member));
             // The old member may have run there when the plan was shown.
-            writes.extend(all.filter(|write| self.was_shown(write) || is_vital(hosts, write)));
+            writes.extend(all.filter(|write| self.has_shown_path(write) || is_vital(hosts, write)));
         }
         // A removal needs no CA's key, unless the cluster cannot do without that member.
         if plan.purpose() == PlanPurpose::Renewal {
@@ -66,6 +66,14 @@ impl Schedule<'_> {
             && (plan.purpose() == PlanPurpose::Renewal || is_started);
         if write.repairs() || replaces_expired_ca {
             return true;
+        }
+
+        // A member starts without it, but authentication may be what keeps etcdplan out.
+        if write.adds_admin() {
+            return match plan.purpose() {
+                PlanPurpose::Renewal => self.cluster.is_issuer_trusted_by(member),
+                _ => !is_repair(plan) && self.are_all_read(),
+            };
         }
 
         match write.reason() {
@@ -98,7 +106,12 @@ impl Schedule<'_> {
         let adds_spare_voter = plan.purpose() == PlanPurpose::Change
             && plan.base.voters().count() < 3
             && plan.has_step(|op| *op == Op::Promote);
+        // Without its steps, a plan does not show whether it would repair that member.
+        let may_repair = plan.is_refused()
+            && plan.steps.is_empty()
+            && plan.base.members.iter().any(|it| it.health != Health::Healthy);
         is_repair(plan)
+            || may_repair
             || adds_spare_voter
             || of_existing
                 .any(|write| write.repairs() || write.reason() == Some(ReasonToIssue::Age))
@@ -112,10 +125,19 @@ impl Schedule<'_> {
 
     /// Whether a write is within a plan that lists its writes. Time may have made others due since its review.
     fn was_shown(self, write: &TlsWrite) -> bool {
+        let cas = write.authorities().map(|it| &it.pem);
+        self.has_shown(write, |shown| shown.authorities().map(|it| &it.pem) == cas)
+    }
+
+    /// Like `was_shown`, but with any content. A new member gets the CAs that its peers have when it joins.
+    fn has_shown_path(self, write: &TlsWrite) -> bool {
+        self.has_shown(write, |_| true)
+    }
+
+    fn has_shown(self, write: &TlsWrite, is_alike: impl Fn(&TlsWrite) -> bool) -> bool {
         let plan = self.plan;
         let is_same = |shown: &TlsWrite| {
-            (&shown.member, &shown.path) == (&write.member, &write.path)
-                && shown.authorities().map(|it| &it.pem) == write.authorities().map(|it| &it.pem)
+            (&shown.member, &shown.path) == (&write.member, &write.path) && is_alike(shown)
         };
         plan.sites().is_none()
             || (plan.prepares(&write.member) && plan.defers_host_of(&write.member))

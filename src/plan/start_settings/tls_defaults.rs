@@ -1,8 +1,9 @@
 //! The TLS settings that a member gets from the file's `tls` section, unless its host or its peers have their own.
 
+use crate::base::text::sha256;
 use crate::base::url::{Scheme, Url, Urls};
 use crate::etcd_config::{SettingName, SettingValues};
-use crate::evidence::hosts::variables;
+use crate::evidence::hosts::{Supervisor, variables};
 use crate::plan::start_settings::urls;
 use crate::topology::{MemberSpec, TlsSide};
 
@@ -11,6 +12,22 @@ use crate::topology::{MemberSpec, TlsSide};
 pub(crate) const MEMBER_MARKER: &str = "member.etcdplan.invalid";
 
 const FOLDER: &str = "/etc/etcd/pki";
+
+/// How the paths of the `tls.admin` certificates and keys begin.
+pub(crate) const ADMIN_FILES: &str = "/etc/etcd/pki/etcdplan-admin";
+
+/// Returns the paths of the `tls.admin` certificate and key for a member with these settings. Members that share a host have
+/// different server certificates, so each gets its own.
+pub(crate) fn admin_paths(
+    values: &SettingValues,
+    supervisor: &Supervisor,
+) -> Option<(String, String)> {
+    let server = supervisor.host_path(values.get("ETCD_CERT_FILE")?)?;
+    let id: String = sha256(server.as_bytes()).chars().take(8).collect();
+    let own =
+        if server == format!("{FOLDER}/server.crt") { String::new() } else { format!("-{id}") };
+    Some((format!("{ADMIN_FILES}{own}.crt"), format!("{ADMIN_FILES}{own}.key")))
+}
 
 /// Returns the settings to add to the `present` ones of a start. `own` has those of its host and its peer.
 pub(super) fn for_start(

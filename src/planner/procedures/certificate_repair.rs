@@ -1,9 +1,10 @@
-//! The plan that only replaces rejected certificates, or an expired CA. They may keep every client out, so it needs no answer
-//! from the cluster.
+//! The plan that only replaces rejected certificates or an expired CA, or adds those of `tls.admin`. Until then, etcdplan may
+//! be kept out, so it needs no answer from the cluster.
 
 use crate::base::finding::{Code, Finding};
 use crate::evidence::hosts::{MemberSites, TlsWrite};
 use crate::evidence::recording::Recording;
+use crate::evidence::unread_keys::UnreadKeys;
 use crate::host_checks::{preflight, tls_files};
 use crate::plan::Plan;
 use crate::plan::purpose::PlanPurpose;
@@ -26,7 +27,11 @@ pub(crate) fn plan(
     draft.limits.allow_outage = has_expired_ca && is_allowed;
 
     let review = tls_files::review(&draft, &hosts);
-    if !has_expired_ca && !review.writes.iter().any(TlsWrite::repairs) {
+    let lacks_rights = matches!(recording.evidence.unread_keys, Some(UnreadKeys::Denied(_)));
+    let helps = |write: &TlsWrite| write.repairs() || (lacks_rights && write.adds_admin());
+    // A member that the file has dropped may be the only one with the expired CA.
+    let is_stuck = review.findings.iter().any(|it| it.is(Code::ExpiredCaNeedsOutage));
+    if !has_expired_ca && !is_stuck && !review.writes.iter().any(helps) {
         return None;
     }
     let other_cluster = cluster_identity::check_for_renewal(&mut draft, recording).err();

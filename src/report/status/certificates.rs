@@ -5,7 +5,7 @@ use serde::Serialize;
 use crate::base::amount::{date, seconds};
 use crate::base::text::Text;
 use crate::cluster::member::{MemberId, Name};
-use crate::evidence::certificates::CertificateRole;
+use crate::evidence::certificates::{CertificateRole, days_between};
 use crate::report::{Cell, ClusterStatus, Row, Section, Sign, code};
 
 #[derive(Serialize)]
@@ -35,8 +35,22 @@ impl ClusterStatus {
                 [owner.into(), it.kind.into(), it.expires_at.into(), Cell::or_dash(it.days_left)],
             )
         });
-        Section::table("Certificates", &["of", "kind"], &["expires", "days left"], rows)
-            .unless_empty()
+        let now = seconds(&self.live.observed_at);
+        let of_clients = self.clients.iter().filter_map(|client| {
+            let expires = client.expires?;
+            let left = Cell::or_dash(now.map(|now| days_between(now, expires)));
+            Some(Row::new(
+                Sign::Same,
+                [code(&client.name).into(), "application".into(), date(expires).into(), left],
+            ))
+        });
+        Section::table(
+            "Certificates",
+            &["of", "kind"],
+            &["expires", "days left"],
+            rows.chain(of_clients),
+        )
+        .unless_empty()
     }
 
     pub(super) fn listed_certificates(&self) -> Vec<CertificateStatus<'_>> {

@@ -46,6 +46,7 @@ impl Gauges {
         self.databases(status);
         self.alarms(&status.live, alarms);
         self.certificates(status);
+        self.clients(status);
     }
 
     fn cluster(&mut self, status: &ClusterStatus) {
@@ -134,6 +135,24 @@ impl Gauges {
                 label("subject", certificate.subject.as_str()),
             ];
             self.sample(&labels, certificate.expires);
+        }
+    }
+
+    fn clients(&mut self, status: &ClusterStatus) {
+        for client in &status.clients {
+            let name = [label("client", &client.name)];
+            self.gauge(
+                "client_can_connect",
+                "Whether a listed client's certificate is readable, valid and accepted.",
+            );
+            self.sample(&name, u8::from(client.can_connect));
+            if let Some(expires) = client.expires {
+                self.gauge(
+                    "client_certificate_expiry_timestamp_seconds",
+                    "When a listed client's certificate expires.",
+                );
+                self.sample(&name, expires);
+            }
         }
     }
 

@@ -4,7 +4,7 @@ use crate::base::amount::TimeSpan;
 use crate::base::finding::Code;
 use crate::base::url::is_localhost;
 use crate::topology::findings::TopologyFindings;
-use crate::topology::{DriverKind, Install, Tls, Topology};
+use crate::topology::{DriverKind, Install, LONGEST_LIFETIME, Tls, Topology};
 
 pub(super) fn sections(file: &Topology, out: &mut TopologyFindings) {
     for (section, is_set) in [("install", file.install.is_some()), ("tls", file.tls.is_some())] {
@@ -42,7 +42,7 @@ fn install(section: &Install, out: &mut TopologyFindings) {
 
 fn tls(section: &Tls, out: &mut TopologyFindings) {
     // Stored files may have less than a day, so only a plan refuses that.
-    let lifetimes = TimeSpan::minutes::<1>()..=TimeSpan::minutes::<{ 100 * 366 * 24 * 60 }>();
+    let lifetimes = TimeSpan::minutes::<1>()..=LONGEST_LIFETIME;
     if !lifetimes.contains(&section.lifetime) {
         out.invalid_value(
             "/tls",

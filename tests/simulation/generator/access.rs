@@ -38,6 +38,7 @@ pub(super) fn stages(rng: &mut Rng) -> Vec<Stage> {
             }
         }
     }
+    stages.add_clients(&mut rng.clone().fork());
     stages.0
 }
 
@@ -77,6 +78,7 @@ fn first_stage(rng: &mut Rng) -> Stage {
         peers,
         names: pick(rng, &[0, 0, 1, 2]),
         http,
+        ..TlsSection::default()
     };
     Stage { tls, has_https }
 }
@@ -94,6 +96,19 @@ impl Stages {
         let mut next = self.last().clone();
         edit(&mut next);
         self.0.push(next);
+    }
+
+    /// Turns `tls.admin` on at some stage, and lists an application, whose certificate follows a rotation or is forgotten.
+    fn add_clients(&mut self, rng: &mut Rng) {
+        let (first_with_admin, is_listed, follows) =
+            (rng.usize(..3 * self.0.len()), rng.bool(), rng.bool());
+        let mut ca = self.0[0].tls.clients.issuer().original();
+        for (place, Stage { tls, .. }) in self.0.iter_mut().enumerate() {
+            if follows {
+                ca = tls.clients.issuer().original();
+            }
+            (tls.admin, tls.client) = (place >= first_with_admin / 2, is_listed.then_some(ca));
+        }
     }
 
     /// Trusts the new CA, issues from it, and drops the old one.

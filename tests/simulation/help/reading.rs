@@ -49,8 +49,10 @@ impl<'a> Reader<'a> {
         }
         for task in &tasks {
             advice.sets_quota |= matches!(task, HintTask::SetQuota(_));
-            if matches!(task, HintTask::RenewCa | HintTask::SeparatePeers)
-                && let Work::Edit(goal) = self.work(task, self.goal.clone())
+            if matches!(
+                task,
+                HintTask::RenewCa | HintTask::SeparatePeers | HintTask::IssueClient(_)
+            ) && let Work::Edit(goal) = self.work(task, self.goal.clone())
             {
                 advice.lasting_tls = Some(goal.tls);
             }

@@ -108,6 +108,10 @@ impl Reader<'_> {
                 file.tls.renew();
                 edit(Some(file))
             }
+            HintTask::IssueClient(_) => {
+                file.tls.client = Some(file.tls.clients.issuer().original());
+                edit(Some(file))
+            }
             HintTask::KeepHttpUrls => {
                 file.members.iter_mut().for_each(|entry| entry.has_tls = false);
                 edit(Some(file))

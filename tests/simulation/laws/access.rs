@@ -3,6 +3,7 @@
 //! - No stranger gets in, unless the file names its CA.
 //! - No application is locked out, unless an earlier apply found its CA or its name in the file, and this one does not.
 //!   http closes only when the file lists the listeners.
+//! - The application in `clients` is locked out by no change, even if the file drops its CA.
 //! - A new member accepts whom its peers accept. A new cluster accepts only those that its file names, and its peer port
 //!   accepts no application.
 //! - Members that can connect to each other still can.
@@ -125,6 +126,8 @@ impl Judge {
         // Each member has an address of its own, and nobody dials a new cluster by a name that its file lacks.
         let is_new_cluster = change.plan.purpose() == PlanPurpose::Bootstrap;
         let has_clients = |caller: &&Caller| match caller {
+            Caller::OverHttp => true,
+            _ if change.asks_only_for_http() => false,
             Caller::Dialing(_) if is_new_cluster => {
                 named_in(change.plan, change.side).contains(caller)
             }
@@ -159,7 +162,15 @@ impl Judge {
         losses: impl Iterator<Item = &'c Caller>,
         who: &str,
     ) {
+        let listed =
+            Ca::of_listed_client(&change.plan.topology).map(|ca| Caller::Of(ca.original()));
+        let can_wait = change.side == Side::Clients && change.plan.purpose() == PlanPurpose::Change;
         for caller in losses {
+            self.require(
+                !can_wait || listed.as_ref() != Some(caller),
+                Law::AccessChangesOnlyAsAsked,
+                format_args!("{who} locks out a listed client"),
+            );
             self.require(
                 change.wish(caller, &self.access) == Wish::Reject,
                 Law::AccessChangesOnlyAsAsked,
@@ -240,9 +251,18 @@ impl<'a> Change<'a> {
         }
     }
 
-    fn wish_for_http(&self, entry: &MemberSpec) -> Wish {
+    /// Whether each of the entry's URLs for this port is an http one.
+    fn are_http(&self, entry: &MemberSpec) -> impl Iterator<Item = bool> {
         let urls = if self.side == Side::Peers { &entry.peer_urls } else { &entry.client_urls };
-        if urls.iter().any(|url| url.as_str().starts_with("http:")) {
+        urls.iter().map(|url| url.as_str().starts_with("http:"))
+    }
+
+    fn asks_only_for_http(&self) -> bool {
+        self.entry.is_some_and(|entry| self.are_http(entry).all(|is_http| is_http))
+    }
+
+    fn wish_for_http(&self, entry: &MemberSpec) -> Wish {
+        if self.are_http(entry).any(|is_http| is_http) {
             Wish::Admit
         } else if self.side == Side::Peers
             || entry.host.listed_defaults.contains(LISTEN_CLIENT_URLS)

@@ -4,20 +4,23 @@
 //!   anything is written.
 //! - Running members always trust each other's CA.
 //! - A renewal keeps the key.
+//! - A host gets a certificate for `root` only if the file has `tls.admin`.
 //! - After a successful `apply -f`, each running member has the file's binary, issuer and names, and has loaded the
 //!   file's CAs. The output names any certificate that is still due.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 
-use etcdplan::internal::{HostSection, Job, Plan, PlanPurpose, Provision, Report, printed_report};
+use etcdplan::internal::{
+    HostSection, Job, Plan, PlanPurpose, Provision, Report, TlsWrite, printed_report,
+};
 use strum::EnumIter;
 
 use crate::laws::{Exemption, Judge, Law, members};
 use crate::operator::Output;
 use crate::story::{Authorities, Ca};
 use crate::world::authorities::LONG_AGO;
-use crate::world::certificates::{Certificate, DAY, Side};
+use crate::world::certificates::{ADMIN_PATHS, Certificate, DAY, Side, date};
 use crate::world::provisions::HostFile;
 use crate::world::{Host, World, host_number};
 
@@ -33,6 +36,7 @@ pub enum ProvisionKind {
     OtherIssuer,
     OtherNames,
     OldCertificate,
+    AdminCertificate,
     OtherCas,
     ExpiredCa,
 }
@@ -86,6 +90,13 @@ impl Judge {
             Law::CheckBeforeYouStop,
             "a missing archive or key is noticed only when it is needed",
         );
+        let is_admin = |write: &TlsWrite| ADMIN_PATHS.contains(&&*write.path);
+        self.require(
+            plan.topology.tls.as_ref().is_some_and(|tls| tls.admin)
+                || !provision.tls.iter().any(is_admin),
+            Law::AccessChangesOnlyAsAsked,
+            "a host gets a certificate for root unasked",
+        );
         let needs_lock = world.leader().is_some() && plan.purpose() == PlanPurpose::Change;
         let holds = !needs_lock || self.command.has_locked;
         self.require(holds, Law::CurrentPlan, "a run writes a file without the lock");
@@ -102,7 +113,8 @@ impl Judge {
                 let is_vouched_for = |own: &Certificate| {
                     trusted.iter().any(|ca| ca.original() == own.issuer.original())
                 };
-                let holds = !host.tls_files(side).pair().is_some_and(is_vouched_for);
+                let holds =
+                    !host.files_at(&provision.tls[place].path).pair().is_some_and(is_vouched_for);
                 self.require(holds, Law::RightTarget, "a renewal replaces a key");
             }
             // A member that is replaced on its own host is not restarted.
@@ -153,9 +165,10 @@ impl Judge {
         for side in Side::BOTH {
             let (files, wanted) =
                 (host.tls_files(side), Authorities::of(&plan.topology, side).unwrap());
-            // A repair or a renewal keeps a CA that is somebody else's, and says so.
+            // A repair or a renewal keeps a CA that is somebody else's, and says so. One that has expired lets nobody in.
+            let may_stay = |ca: &&Ca| output.warns_with("W0375") || ca.expires() < date(world.now);
             let has_cas = |trusted: &BTreeSet<Ca>| {
-                let kept = trusted.iter().filter(|_| output.warns_with("W0375")).copied();
+                let kept = trusted.iter().filter(may_stay).copied();
                 admitted_by(trusted) == admitted_by(&kept.chain(wanted.trusted()).collect())
             };
             self.matches(
@@ -190,6 +203,18 @@ impl Judge {
             }
         }
 
+        if tls.admin {
+            let issuer = Authorities::of(&plan.topology, Side::Clients).unwrap().issuer();
+            let works = |own: &Certificate| {
+                own.issuer.original() == issuer.original()
+                    && (own.begins..=own.expires + DAY.as_secs()).contains(&host.clock(world.now))
+            };
+            self.matches(
+                host.admin.pair().is_some_and(works),
+                "a host has no certificate for root that works",
+            );
+        }
+
         // A certificate may become due during the run.
         let is_due = host.has_due_certificate(world.now.saturating_sub(DAY));
         self.matches(
@@ -206,7 +231,7 @@ fn kind(
     host: &Host,
     world: &World,
 ) -> Option<ProvisionKind> {
-    let files = |place: usize| host.tls_files(Side::of_path(&provision.tls[place].path));
+    let files = |place: usize| host.files_at(&provision.tls[place].path);
     let issuer = |place: usize| {
         Some(Authorities::of(&plan.topology, Side::of_path(&provision.tls[place].path))?.issuer())
     };
@@ -218,6 +243,9 @@ fn kind(
             (Some(_), _) => ProvisionKind::MendedBinary,
         },
         HostFile::Certificate(place) => match &files(place).certificate {
+            _ if ADMIN_PATHS.contains(&&*provision.tls[place].path) => {
+                ProvisionKind::AdminCertificate
+            }
             None => ProvisionKind::FirstCertificate,
             Some(old) if old.expires < host.clock(world.now) => ProvisionKind::ExpiredCertificate,
             Some(old) if old.issuer.original() != issuer(place)?.original() => {

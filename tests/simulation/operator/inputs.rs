@@ -126,6 +126,9 @@ fn load_with(file: &File, site: &Site, driver: &str) -> Topology {
         let files = Side::BOTH.into_iter().flat_map(|side| file.tls.of(side).files());
         tls.certificates = files.map(|it| (it.path(), it.to_pem())).collect();
     }
+    for client in &mut topology.clients {
+        client.pem = file.tls.client.map(|ca| ca.application().to_owned());
+    }
     topology
 }
 
@@ -141,5 +144,11 @@ fn sections(tls: &TlsSection) -> String {
     };
     let peer = tls.peers.as_ref().map_or_default(|own| format!(", peer: {{ {} }}", fields(own)));
     let names: Vec<_> = tls.names().collect();
-    format!("{install}tls: {{ {}, names: {names:?}{peer} }}\n", fields(&tls.clients))
+    let admin = if tls.admin { ", admin: true" } else { "" };
+    let clients =
+        tls.client.map_or_default(|ca| format!("clients: [{{ name: app, cert: {ca}/app.crt }}]\n"));
+    format!(
+        "{install}tls: {{ {}, names: {names:?}{peer}{admin} }}\n{clients}",
+        fields(&tls.clients)
+    )
 }

@@ -84,7 +84,7 @@ impl Output {
             .chain(self.actions.iter().cloned())
             .chain(findings);
         let exit =
-            self.exit.map_or("killed".to_owned(), |exit| format!("exit code {}", exit as u8));
+            self.exit.map_or("killed".to_owned(), |exit| format!("exit code {}", exit.code()));
         lines.chain([exit]).map(|line| format!("    {line}")).collect::<Vec<_>>().join("\n")
     }
 }

@@ -116,7 +116,7 @@ impl RealLife {
     fn apply_saved(&mut self, back: usize, until: Option<usize>) -> Option<i32> {
         let Some((name, plan)) = self.saved.iter().rev().nth(back).or(self.saved.first()).cloned()
         else {
-            return Some(Exit::Usage as i32);
+            return Some(Exit::Usage.code().into());
         };
         self.outcome.may_lose_writes = warns_of_lost_writes(&plan);
         let lost = plan.confirm_lost.iter().flat_map(|name| [" --confirm-lost ", name]);

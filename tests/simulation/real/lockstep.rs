@@ -136,7 +136,7 @@ impl Lockstep {
         if !is_racy {
             self.check_goal(command, &outcome)?;
         }
-        let expected = expected.map(|exit| exit as i32);
+        let expected = expected.map(|exit| i32::from(exit.code()));
         // The simulated `status` has no exit code of its own.
         if outcome.exit == expected || *command == Command::Status {
             return Ok((is_racy, Ok(())));

@@ -7,7 +7,7 @@ use strum::{Display, EnumIter, EnumString};
 
 use crate::story::notation::{joined, parsed, parsed_list};
 
-/// `ca=team+root trust=new,foreign peer-ca=peer names=1`: the file's `tls` section, if its life has one.
+/// `ca=team+root trust=new,foreign peer-ca=peer names=1 admin=true client=old`: the file's `tls` section, if its life has one.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TlsSection {
     pub clients: Authorities,
@@ -16,6 +16,10 @@ pub struct TlsSection {
     /// The length of `names`.
     pub names: u8,
     pub http: Http,
+    /// `tls.admin`.
+    pub admin: bool,
+    /// The CA of the one application in `clients`.
+    pub client: Option<Ca>,
 }
 
 /// `ca` and `trust`.
@@ -82,6 +86,8 @@ impl TlsSection {
             "peer-ca" => self.peers.get_or_insert_default().ca = value.parse()?,
             "peer-trust" => self.peers.get_or_insert_default().trust = parsed_list(value)?,
             "names" => self.names = parsed(value)?,
+            "admin" => self.admin = parsed(value)?,
+            "client" => self.client = Some(parsed(value)?),
             "http" => self.http = parsed(value)?,
             _ => return Err(format!("cannot read `{key}={value}`")),
         }
@@ -120,7 +126,7 @@ impl From<Ca> for CaFile {
 /// Each word has a space before it. Defaults are left out.
 impl Display for TlsSection {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { clients, peers, names, http } = self;
+        let Self { clients, peers, names, http, admin, client } = self;
         if clients.ca != CaFile::default() {
             write!(f, " ca={}", clients.ca)?;
         }
@@ -135,6 +141,12 @@ impl Display for TlsSection {
         }
         if *names > 0 {
             write!(f, " names={names}")?;
+        }
+        if *admin {
+            write!(f, " admin=true")?;
+        }
+        if let Some(ca) = client {
+            write!(f, " client={ca}")?;
         }
         if *http != Http::default() {
             write!(f, " http={http}")?;

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use etcdplan::internal::Topology;
 use rcgen::{
-    BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer,
-    KeyIdMethod, KeyPair,
+    BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
+    Issuer, KeyIdMethod, KeyPair,
 };
 use strum::IntoEnumIterator as _;
 
@@ -97,6 +97,29 @@ impl Ca {
             Ca::iter().map(|ca| sign(ca).unwrap()).collect()
         });
         &ALL[self as usize]
+    }
+
+    /// The certificate of an application of this CA as PEM, with the intermediate that it sends.
+    pub fn application(self) -> &'static str {
+        static ALL: LazyLock<Vec<String>> = LazyLock::new(|| {
+            let sign = |ca: Ca| {
+                let mut fields = Ca::Old.fields();
+                fields.distinguished_name = DistinguishedName::new();
+                fields.distinguished_name.push(DnType::OrganizationalUnitName, "app");
+                fields.is_ca = IsCa::ExplicitNoCa;
+                fields.key_identifier_method = KeyIdMethod::PreSpecified(vec![u8::MAX]);
+                let key = KeyPair::try_from([KEY_HEADER, &[u8::MAX; 32]].concat()).unwrap();
+                let own = fields.signed_by(&key, &Issuer::new(ca.fields(), ca.key())).unwrap();
+                own.pem() + &CaFile(CaFile::from(ca.renewed()).intermediates()).to_pem()
+            };
+            Ca::iter().map(sign).collect()
+        });
+        &ALL[self as usize]
+    }
+
+    /// The CA of the application that a file lists.
+    pub fn of_listed_client(topology: &Topology) -> Option<Self> {
+        topology.clients.first()?.cert.split('/').next()?.parse().ok()
     }
 
     fn key(self) -> KeyPair {

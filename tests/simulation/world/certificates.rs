@@ -16,6 +16,10 @@ pub const DAY: Duration = Duration::from_hours(24);
 /// The default of `tls.lifetime`.
 pub const LIFETIME: Duration = DAY.saturating_mul(365);
 
+/// The paths of the certificate and the key of `tls.admin`.
+pub const ADMIN_PATHS: [&str; 2] =
+    ["/etc/etcd/pki/etcdplan-admin.crt", "/etc/etcd/pki/etcdplan-admin.key"];
+
 /// A name in the first members' certificates that no file lists.
 const LEGACY_NAME: &str = "legacy.example";
 
@@ -75,7 +79,8 @@ impl Side {
     }
 
     pub fn of_path(path: &str) -> Self {
-        Self::BOTH.into_iter().find(|side| side.paths().contains(&path)).expect(path)
+        let own = Self::BOTH.into_iter().find(|side| side.paths().contains(&path));
+        own.or(ADMIN_PATHS.contains(&path).then_some(Self::Clients)).expect(path)
     }
 
     /// The name of a setting of this side, such as `ETCD_PEER_CERT_FILE` for `CERT_FILE`.
@@ -163,6 +168,19 @@ impl World {
 impl Host {
     pub const fn tls_files(&self, side: Side) -> &TlsFiles {
         &self.tls[side as usize]
+    }
+
+    /// The files among which this path is.
+    pub fn files_at(&self, path: &str) -> &TlsFiles {
+        if ADMIN_PATHS.contains(&path) { &self.admin } else { self.tls_files(Side::of_path(path)) }
+    }
+
+    pub fn files_at_mut(&mut self, path: &str) -> &mut TlsFiles {
+        if ADMIN_PATHS.contains(&path) {
+            &mut self.admin
+        } else {
+            &mut self.tls[Side::of_path(path) as usize]
+        }
     }
 
     /// The date that this host's clock shows.

@@ -515,6 +515,7 @@ impl HostOperations for Machines {
             let matches = |settings: &Settings| {
                 let mut named = restart.entry.iter().flat_map(|entry| &entry.host.env);
                 named.all(|(name, value)| settings.get(name) == in_effect(name, Some(value)))
+                    && restart.entry.as_ref().is_none_or(|entry| settings.listens_as_listed(entry))
             };
             let is_proven = site.keeps_originals()
                 && host.process.as_ref().is_some_and(|process| matches(&process.settings))

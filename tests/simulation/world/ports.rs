@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use etcdplan::internal::Url;
+use etcdplan::internal::{MemberSpec, Url};
 
 use crate::story::Ca;
 use crate::world::authorities::{LONG_AGO, Usage};
@@ -163,6 +163,13 @@ impl Settings {
     /// Empty in a life without `tls`, whose members listen only at the URLs that they advertise.
     pub fn client_listeners(&self) -> impl Iterator<Item = &str> {
         self.access.get(LISTEN_CLIENT_URLS).into_iter().flat_map(|list| list.split(','))
+    }
+
+    /// Whether the member has no listener that its entry's list leaves out. An entry without a list leaves out none.
+    pub fn listens_as_listed(&self, entry: &MemberSpec) -> bool {
+        let is_listed = |own| entry.host.listen_client_urls.iter().any(|url| url.as_str() == own);
+        !entry.host.listed_defaults.contains(LISTEN_CLIENT_URLS)
+            || self.client_listeners().all(|own| own.contains("//127.") || is_listed(own))
     }
 
     /// Whether a setting belongs in `access`.

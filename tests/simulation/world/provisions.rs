@@ -97,19 +97,19 @@ impl World {
     ) -> Result<(), Finding> {
         let (now, operator_clock) = (self.now, self.operator_clock());
         let host = self.reach(&provision.host)?;
-        let side = |place: usize| Side::of_path(&provision.tls[place].path) as usize;
+        let path = |place: usize| provision.tls[place].path.as_str();
         match file {
             HostFile::Binary => return self.install(provision),
             HostFile::Authorities(place) => {
                 let file = CaFile::from_pem(&provision.tls[place].authorities().unwrap().pem);
-                let files = &mut host.tls[side(place)];
+                let files = host.files_at_mut(path(place));
                 files.trusted_before =
                     std::mem::replace(&mut files.trusted, file.0.into_iter().collect());
                 files.trusted_since = now;
             }
-            HostFile::Key(place) => host.tls[side(place)].key = Some(Key(now)),
+            HostFile::Key(place) => host.files_at_mut(path(place)).key = Some(Key(now)),
             HostFile::Certificate(place) => {
-                let (write, files) = (&provision.tls[place], &mut host.tls[side(place)]);
+                let (write, files) = (&provision.tls[place], host.files_at_mut(path(place)));
                 let old_key = files.certificate.as_ref().map(|old| old.key);
                 let key = if write.new_key_path().is_some() { files.key } else { old_key };
                 let key = key.ok_or_else(|| failed("the host has lost its files"))?;

@@ -112,6 +112,11 @@ pub(super) fn settings_to_store(
     })
 }
 
+/// Returns the cluster's name in a value of the last-apply key.
+pub(crate) fn cluster_name_in(value: &[u8]) -> Option<String> {
+    serde_json::from_slice::<NamePart>(value).ok().map(|part| part.name)
+}
+
 /// Reads the settings that the members were last given, and the cluster's name. Settings that were restored from a
 /// backup are ignored. The name stays with the data, so a restored cluster is still protected by it.
 pub(crate) async fn settings(
@@ -137,7 +142,7 @@ pub(crate) async fn settings(
     let settings = settings
         .filter(|settings| settings.cluster == observation.cluster_id && !has_new_log(observation));
     let mut record = settings.map_or_default(SettingsRecord::from);
-    record.cluster_name = serde_json::from_slice::<NamePart>(value).ok().map(|part| part.name);
+    record.cluster_name = cluster_name_in(value);
     record.lacks_listed_defaults =
         !serde_json::from_slice::<ListsPart>(value).is_ok_and(|part| part.has_listed_defaults);
 

@@ -332,6 +332,13 @@ certificates_beside() {
   done
 }
 
+# pairs_at PREFIX: the certificates whose paths begin like this, and that have a key.
+pairs_at() {
+  for file in "$1"*.crt; do
+    [ -f "${file%.*}.key" ] && certificates_in "$file" && printf 'key %s\n' "${file%.*}.key"
+  done
+}
+
 certificates_in() {
   [ -f "$1" ] && printf 'path %s\n' "$1" && sed -n '/BEGIN CERTIFICATE/,/END CERTIFICATE/s/^/pem /p' "$1" && echo
 }
@@ -396,6 +403,17 @@ dependents() {
       seen="$seen$unit "
       if systemctl is-active --quiet -- "$unit"; then printf '%s\n' "$unit" && set -- "$@" "$unit"; fi
     done
+  done
+}
+
+# connected_to PORT...: each port with an address that is connected to it. etcd's own gateway and ssh's tunnels are left out.
+connected_to() {
+  for port; do
+    ss -tnp state established "( sport = :$port or dport = :$port )" | awk -v port="$port" '
+      function plain(socket) { gsub(/\[(::ffff:)?|\]/, "", socket); return socket }
+      $3 ~ ":" port "$" { callers[plain($4)] }
+      $5 ~ /^users:\(\("(sshd|etcd")/ { own[plain($3)] }
+      END { for (it in callers) if (!(it in own)) { sub(/:[0-9]+$/, "", it); if (!seen[it]++) print port, it } }'
   done
 }
 

@@ -12,6 +12,7 @@ use crate::etcd_config::{SettingName, SettingValues};
 use crate::evidence::hosts::{
     CertificateFile, StoredMembers, Supervisor, TlsFiles, advertised_client_urls,
 };
+use crate::plan::start_settings::tls_defaults::ADMIN_FILES;
 use crate::storage::ExcerptQuery;
 
 /// The settings of one etcd on a host.
@@ -29,7 +30,7 @@ enum PathResolution {
 }
 
 /// Reads the etcd settings, certificates and keys on one host, as root.
-pub(in crate::drivers::ssh) struct CredentialProbe<'a>(ProbeSession<'a>);
+pub(in crate::drivers::ssh) struct CredentialProbe<'a>(pub(super) ProbeSession<'a>);
 
 impl<'a> CredentialProbe<'a> {
     pub(in crate::drivers::ssh) fn new(ssh: &'a SshClient, host: &str) -> Self {
@@ -44,6 +45,11 @@ impl<'a> CredentialProbe<'a> {
             paths: PathResolution::OfProcess(process.pid),
         });
         Ok(all.filter(|etcd| !etcd.client_urls().is_empty()).collect())
+    }
+
+    /// Whether any etcd runs on the host.
+    pub(in crate::drivers::ssh) async fn has_process(&self) -> Result<bool, Finding> {
+        Ok(self.0.recall_one("databases").await?.get("pid").is_some())
     }
 
     /// Lists the members that a supervisor has settings for. With `only_in_use`, those that are stopped and disabled
@@ -85,13 +91,15 @@ impl<'a> CredentialProbe<'a> {
         })
     }
 
-    /// Reads the certificates that a member's settings name, and the others in the same directories.
+    /// Reads the certificates that a member's settings name, the others in the same directories, and those of `tls.admin`.
     pub(in crate::drivers::ssh) async fn certificates(
         &self,
         etcd: &EtcdOnHost,
     ) -> Result<TlsFiles, Finding> {
         let mut files = TlsFiles::named_in(&etcd.settings, |path| etcd.on_host(path));
-        let answer = self.0.ask_one(question("certificates_beside", files.named())).await?;
+        let both =
+            [question("certificates_beside", files.named()), question("pairs_at", [ADMIN_FILES])];
+        let answer = self.0.ask_one(both.join("\n")).await?;
         for record in answer.records("path") {
             let (path, key) = (record.get("path").unwrap_or_default(), record.get("key"));
             let text = record.all("pem").flat_map(|line| [line, "\n"]).collect();
@@ -129,6 +137,11 @@ impl EtcdOnHost {
 
     pub(in crate::drivers::ssh) fn client_urls(&self) -> Urls {
         advertised_client_urls(&self.settings)
+    }
+
+    /// Returns the process from which these settings were read, if any.
+    pub(super) const fn pid(&self) -> Option<u32> {
+        if let PathResolution::OfProcess(pid) = self.paths { Some(pid) } else { None }
     }
 
     /// Whether this etcd does not run, and its settings lack a certificate or a CA for the client port.

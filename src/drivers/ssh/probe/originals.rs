@@ -5,7 +5,7 @@ use crate::drivers::ssh::probe::installation::Installation;
 use crate::drivers::ssh::probe::inventory::HostInventory;
 use crate::drivers::ssh::probe::{ProbeTarget, ProbedHost};
 use crate::etcd_config::{SettingValues, StoredSettings};
-use crate::evidence::hosts::{HostFacts, SettingChange, variables};
+use crate::evidence::hosts::{HostFacts, SettingChange, variables_on};
 use crate::evidence::originals::{ORIGINALS_FOLDER, OriginalsFile, SettingsWrite, StartOriginals};
 use crate::plan::job::Job;
 
@@ -32,7 +32,7 @@ impl HostInventory<'_> {
     ) -> SettingValues {
         let file = self.originals_of(facts);
         let mut wanted = file.values();
-        wanted.extend(target.entry.iter().flat_map(variables));
+        wanted.extend(target.entry.iter().flat_map(|entry| variables_on(entry, facts)));
         file.reveal(&mut wanted, &stored_values(own));
         wanted
     }
@@ -48,7 +48,7 @@ impl ProbedHost<'_> {
     ) -> Option<OriginalsWrite> {
         let current = stored_values(self.found.installation.as_ref());
         let mut next = current.clone();
-        let given = start.entry.as_ref().map_or_default(variables);
+        let given = start.entry.as_ref().map_or_default(|entry| variables_on(entry, &self.facts));
         next.extend(given.clone());
         for change in changes.iter().filter(|change| !given.contains_key(&change.key)) {
             next.insert(change.key.clone(), change.to.clone().unwrap_or_default());

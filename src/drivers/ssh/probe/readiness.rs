@@ -16,10 +16,12 @@ use crate::drivers::ssh::script_runner::SshClient;
 use crate::drivers::trial_start;
 use crate::etcd_config::{SettingName, SettingValues};
 use crate::evidence::hosts::{
-    Certificate, CheckedKeyPair, EtcdTool, EtcdTools, FileState, HostFacts, HostReadiness,
-    ListeningSocket, PeerReachability, RunningEtcd, Supervisor, image_version,
+    Certificate, CheckedKeyPair, ConnectedClient, EtcdTool, EtcdTools, FileState, HostFacts,
+    HostReadiness, ListeningSocket, PeerReachability, RunningEtcd, Supervisor,
+    advertised_client_urls, image_version,
 };
 use crate::evidence::secret_values;
+use crate::plan::start_settings::tls_defaults::admin_paths;
 use crate::plan::start_settings::{LISTENERS, StartSettings, files, is_flag, key_pairs, urls};
 use crate::storage::first_index;
 
@@ -34,6 +36,7 @@ enum ReadinessQuestion {
     Images,
     Validation,
     Reach,
+    Connected,
     Doubt,
     Mentions,
     Restorer,
@@ -134,8 +137,9 @@ impl HostInventory<'_> {
         questions.extend(of_crashes.map(|(source, it)| (ReadinessQuestion::Crashes(source), it)));
         questions.extend(of_program);
         questions.extend(applicable([(Tools, of_tools.clone()), (Validation, validation)]));
-        let paths = file_questions(facts, &values);
-        let pairs = key_pairs(&values, &facts.supervisor);
+        let admin = admin_pairs(facts, &values);
+        let paths = file_questions(facts, &values, &admin);
+        let pairs = &key_pairs(&values, &facts.supervisor) | &admin;
         questions.extend(about_files(facts, &paths, pairs.iter().map(|(_, key)| key)));
         questions
             .extend(applicable([(ReadinessQuestion::Selinux, selinux::of_start(facts, &values))]));
@@ -204,8 +208,10 @@ impl HostInventory<'_> {
                 })
                 .collect(),
             listeners: self.sockets_on_ports_of(&values),
+            connected: connected(answer(ReadinessQuestion::Connected)),
             reach: reached(answer(Reach), peers, own),
         };
+        forget_unused(&admin, &mut facts.readiness.files);
         facts.add_loaded_cas(|path| &answer(ReadinessQuestion::Replaced(path.to_owned())).0);
         Ok(())
     }
@@ -313,6 +319,10 @@ fn questions(
                 .then(|| question("reach", peers.iter().map(|peer| destination(own, peer)))),
         ),
         (
+            ReadinessQuestion::Connected,
+            connected_question(facts).filter(|_| may_stop && tests != HostTests::Start),
+        ),
+        (
             ReadinessQuestion::Doubt,
             may_stop.then(|| format!("({}\ndoubt)", guard_variables(facts))),
         ),
@@ -337,6 +347,41 @@ fn questions(
         (ReadinessQuestion::Architecture, Some("architecture".to_owned())),
         (ReadinessQuestion::NextBoot, Some(boot::next_boot(facts, tests == HostTests::All))),
     ])
+}
+
+/// Asks who is connected to the ports of the client URLs that the running member advertises.
+fn connected_question(facts: &HostFacts) -> Option<String> {
+    facts.process.as_ref()?;
+    let urls = advertised_client_urls(&facts.settings_in_use()?);
+    let ports: BTreeSet<_> = urls.iter().filter_map(Url::port).collect();
+    Some(question("connected_to", ports.iter().map(u16::to_string)))
+}
+
+fn connected(answer: &ProbeAnswer) -> Vec<ConnectedClient> {
+    let client = |line: &str| {
+        let (port, from) = line.split_once(' ')?;
+        Some(ConnectedClient { port: port.parse().ok()?, from: from.to_owned() })
+    };
+    answer.0.lines().filter_map(client).collect()
+}
+
+/// Returns where `tls.admin` has its certificate and key, now and with the next settings.
+fn admin_pairs(facts: &HostFacts, next: &SettingValues) -> BTreeSet<(String, String)> {
+    let all = facts.running().into_iter().chain([next]);
+    all.filter_map(|values| admin_paths(values, &facts.supervisor)).collect()
+}
+
+/// Most hosts have no `tls.admin` files, and lack nothing for that. A certificate whose key was deleted counts as none.
+fn forget_unused(admin: &BTreeSet<(String, String)>, files: &mut BTreeMap<String, FileState>) {
+    for (certificate, key) in admin {
+        let is_absent =
+            |path| matches!(files.get(path), None | Some(FileState::Missing | FileState::Empty));
+        let (lacks_certificate, lacks_key) = (is_absent(certificate), is_absent(key));
+        files.retain(|path, _| {
+            !(path == key && lacks_key)
+                && !(path == certificate && (lacks_certificate || lacks_key))
+        });
+    }
 }
 
 /// Compares each certificate with its key.
@@ -366,7 +411,11 @@ fn applicable<const N: usize>(
 }
 
 /// Builds a readability question for each file that etcd reads, and for its clients' certificates, keyed by path.
-fn file_questions(facts: &HostFacts, values: &SettingValues) -> BTreeMap<String, String> {
+fn file_questions(
+    facts: &HostFacts,
+    values: &SettingValues,
+    admin: &BTreeSet<(String, String)>,
+) -> BTreeMap<String, String> {
     // Include the current certificates: a member uses them with its peers until its own restart.
     let running = facts.process.as_ref().and_then(|process| process.settings.as_ref());
     let (sandbox, mut paths) = (facts.supervisor.sandbox(), BTreeMap::new());
@@ -382,7 +431,8 @@ fn file_questions(facts: &HostFacts, values: &SettingValues) -> BTreeMap<String,
 
     // etcd's user does not have to read the certificates of its clients.
     let of_api_server = facts.api_certificate().map(str::to_owned);
-    for path in facts.kubeadm_certificates().into_values().chain(of_api_server) {
+    let of_admin = admin.iter().cloned().flat_map(<[String; 2]>::from);
+    for path in facts.kubeadm_certificates().into_values().chain(of_api_server).chain(of_admin) {
         paths.entry(path).or_insert_with_key(|path| question("readable", [path, "as-root"]));
     }
     paths

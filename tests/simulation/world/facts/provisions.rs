@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use crate::story::Ca;
 use crate::world::Host;
 use crate::world::authorities::{LONG_AGO, Usage};
-use crate::world::certificates::{Certificate, Side, TlsFiles};
+use crate::world::certificates::{ADMIN_PATHS, Certificate, Side, TlsFiles};
 
 impl Host {
     pub(super) fn add_provisions(&self, facts: &mut Value, now: Duration, is_data_dir_named: bool) {
@@ -24,6 +24,14 @@ impl Host {
                 let matches = files.pair().is_some();
                 pairs.push(json!({ "certificate": certificate, "key": key, "matches": matches }));
             }
+        }
+        if let Some(own) = self.admin.certificate.as_ref().filter(|_| self.admin.key.is_some()) {
+            let [certificate, key] = ADMIN_PATHS;
+            let files = &mut facts["readiness"]["files"];
+            files[certificate] = leaf(own);
+            files[key] = "readable".into();
+            files[certificate]["certificate"]["subject"]["name"] = "CN=root".into();
+            pairs.push(json!({ "certificate": certificate, "key": key, "matches": self.admin.pair().is_some() }));
         }
         facts["readiness"]["keyPairs"] = pairs.into();
         self.hide_what_is_lacking(facts, is_data_dir_named);

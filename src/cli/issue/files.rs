@@ -1,0 +1,166 @@
+//! The files of one application. Only its own certificate, and a `ca.crt` that `issue` has written, are ever replaced.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use x509_parser::certification_request::X509CertificationRequest;
+use x509_parser::prelude::FromDer as _;
+use x509_parser::public_key::PublicKey;
+
+use crate::base::finding::{Code, Finding};
+use crate::base::input::Input;
+use crate::cli::file;
+use crate::etcd::PemFiles;
+use crate::evidence::hosts::Certificate;
+use crate::report::code;
+use crate::supplies::issue::new_key;
+
+/// The first line of a file of CAs that `issue` may replace. Readers of PEM skip it.
+const WRITTEN_BY_ISSUE: &str = "# The CAs of an etcd cluster, written by `etcdplan issue`\n";
+
+pub(super) struct ApplicationFiles {
+    folder: PathBuf,
+    pub certificate: PathBuf,
+    pub key: PathBuf,
+    pub authorities: PathBuf,
+    /// The certificate that is there now.
+    pub old: Option<Certificate>,
+}
+
+/// The key that a certificate is issued for. Each variant has its `SubjectPublicKeyInfo`.
+pub(super) enum ApplicationKey {
+    New {
+        pem: String,
+        public: Vec<u8>,
+    },
+    /// The key file exists.
+    Present(Vec<u8>),
+    /// From `--csr`.
+    Requested(Vec<u8>),
+    /// Only the old certificate is here, as in a repository.
+    OfOldCertificate(Vec<u8>),
+}
+
+impl ApplicationKey {
+    pub(super) fn public(&self) -> &[u8] {
+        let (Self::New { public, .. }
+        | Self::Present(public)
+        | Self::Requested(public)
+        | Self::OfOldCertificate(public)) = self;
+        public
+    }
+}
+
+impl ApplicationFiles {
+    /// Fails if the certificate's path has anything but an application's certificate.
+    pub(super) fn read(folder: &Path, name: &str) -> Result<Self, Finding> {
+        if name.eq_ignore_ascii_case("ca") {
+            return Err(Code::Usage
+                .error("`ca.crt` is the file of the CAs")
+                .help("choose another name"));
+        }
+        let [certificate, key, usual, own] = [
+            format!("{name}.crt"),
+            format!("{name}.key"),
+            "ca.crt".to_owned(),
+            format!("{name}.ca.crt"),
+        ]
+        .map(|it| folder.join(it));
+
+        let old = text_of(&certificate)?.map(|text| {
+            let is_of_client = |it: &Certificate| {
+                !it.is_authority() && (it.lacks_server_auth || it.names.is_empty())
+            };
+            let old = Certificate::from_pem(&text)
+                .filter(|it| is_of_client(it) && !text.contains("PRIVATE KEY"));
+            old.ok_or_else(|| {
+                not_ours(&certificate, "is not just the certificate of an application")
+            })
+        });
+        let old = old.transpose()?;
+
+        // The directory may be the one with `tls.ca`.
+        let is_free = |path: &Path| {
+            Ok::<_, Finding>(
+                text_of(path)?.is_none_or(|it| it.starts_with(WRITTEN_BY_ISSUE.trim_end())),
+            )
+        };
+        let authorities = if is_free(&usual)? { usual } else { own };
+        if !is_free(&authorities)? {
+            return Err(not_ours(&authorities, "was not written by `issue`"));
+        }
+        Ok(Self { folder: folder.to_owned(), certificate, key, authorities, old })
+    }
+
+    /// Returns the key of the `request`, or else the one that the application has, or else a new one.
+    pub(super) fn key(&self, request: Option<&Path>) -> Result<ApplicationKey, Finding> {
+        let present =
+            self.key.symlink_metadata().is_ok().then(|| PemFiles::default().public_key(&self.key));
+        let present = present.transpose().map_err(|why| {
+            Finding { help: Vec::new(), ..why }.help("for a new key, move that file away")
+        })?;
+        let of_old = self.old.as_ref().and_then(Certificate::public_key);
+        match (request.map(requested_key).transpose()?, present, of_old) {
+            (Some(requested), Some(present), _) if requested != present => {
+                Err(not_ours(&self.key, "is not the key of the request"))
+            }
+            (Some(requested), ..) => Ok(ApplicationKey::Requested(requested)),
+            (None, Some(present), _) => Ok(ApplicationKey::Present(present)),
+            (None, None, Some(of_old)) => Ok(ApplicationKey::OfOldCertificate(of_old)),
+            (None, None, None) => {
+                let (pem, public) = new_key()
+                    .map_err(|why| Code::CannotIssue.error("cannot create a key").detail(why))?;
+                Ok(ApplicationKey::New { pem, public })
+            }
+        }
+    }
+
+    /// The certificate comes last, so that it is never there without its key or its CAs.
+    pub(super) fn write(
+        &self,
+        issued: &Certificate,
+        key: &ApplicationKey,
+        authorities: &str,
+    ) -> Result<(), Finding> {
+        fs::create_dir_all(&self.folder).map_err(|error| file::unwritable(&self.folder, &error))?;
+        if let ApplicationKey::New { pem, .. } = key {
+            file::create(&self.key, pem, 0o600)?;
+        }
+        file::replace(&self.authorities, &format!("{WRITTEN_BY_ISSUE}{authorities}"), 0o644)?;
+        file::replace(
+            &self.certificate,
+            &issued.all().map(Certificate::to_pem).collect::<String>(),
+            0o644,
+        )
+    }
+}
+
+/// Returns `None` if nothing is at that path.
+fn text_of(path: &Path) -> Result<Option<String>, Finding> {
+    path.symlink_metadata().is_ok().then(|| file::text(path, Input::Credentials)).transpose()
+}
+
+fn not_ours(path: &Path, why: &str) -> Finding {
+    Code::FileExists
+        .error(format!("{} {why}, so nothing is written", code(path.display())))
+        .help("choose another name or another directory, or move that file away")
+}
+
+/// Returns the public key in a certificate signing request. All else in it is ignored.
+fn requested_key(path: &Path) -> Result<Vec<u8>, Finding> {
+    let unusable = |why: &str| {
+        Code::CannotIssue.error(format!("cannot use the request {}: {why}", code(path.display())))
+    };
+    let blocks = pem::parse_many(file::text(path, Input::Credentials)?)
+        .map_err(|_| unusable("its PEM text is damaged"))?;
+    let block = blocks.iter().find(|block| block.tag().ends_with("CERTIFICATE REQUEST"));
+    let block = block.ok_or_else(|| unusable("it has no `CERTIFICATE REQUEST` in PEM format"))?;
+    let (_, request) = X509CertificationRequest::from_der(block.contents())
+        .map_err(|_| unusable("it is damaged"))?;
+
+    let key = &request.certification_request_info.subject_pki;
+    if matches!(key.parsed(), Ok(PublicKey::RSA(rsa)) if rsa.key_size() < 2048) {
+        return Err(unusable("its RSA key has less than 2048 bits"));
+    }
+    Ok(key.raw.to_vec())
+}
