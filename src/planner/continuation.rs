@@ -107,8 +107,14 @@ fn interrupted_or_new(
     if !new.is_refused() && interrupted.has_same_rest_as(&new) {
         return (new, None);
     }
-    // The interrupted plan lists no members, so its checks would report those that have joined as removed.
-    if is_bootstrap(&interrupted.plan) {
+    // The interrupted plan would repeat the restarts that are over a day old, although nothing asks for them any more.
+    let is_work_left = || intent.remaining(&now.live, &seen).iter().any(|it| is_work(it.action));
+    if !new.is_refused() && new.steps.is_empty() && !is_work_left() {
+        return (new, None);
+    }
+    // A bootstrap lists no members, so its checks would report those that have joined as removed. A plan without steps
+    // has only written files, and the hosts show which are left.
+    if is_bootstrap(&interrupted.plan) || interrupted.plan.steps.is_empty() {
         return instead(new);
     }
     // The interrupted plan would repeat the restarts that someone has done manually.

@@ -3,9 +3,9 @@
 
 use crate::access::chain::{KeyPurpose, Trust};
 use crate::base::finding::{Code, Finding};
-use crate::base::help::{HintFlag, HintPremise, HintSubcommand};
+use crate::base::help::{HintFlag, HintPremise, HintSubcommand, HintTask};
 use crate::base::text::listed;
-use crate::cluster::member::Name;
+use crate::cluster::member::{Name, Role};
 use crate::cluster::observation::LiveMember;
 use crate::evidence::hosts::{Certificate, MemberSites};
 use crate::host_checks::start_obstacles::{StartContext, StartObstacle, StartTrigger, obstacles};
@@ -74,7 +74,9 @@ pub(super) fn restarts(
         }
     }
 
-    if !names.is_empty() && !plan.limits.allow_outage {
+    if let Some(refusal) = needs_leaving_members(cluster) {
+        findings.push(refusal);
+    } else if !names.is_empty() && !plan.limits.allow_outage {
         let accept = HintPremise::Confirmed
             .say("accept a short outage for the clients that are still connected")
             .run(HintSubcommand::Apply.with([HintFlag::AllowOutage]));
@@ -88,6 +90,25 @@ pub(super) fn restarts(
         );
     }
     (names, findings)
+}
+
+/// Refuses a file that has dropped members with the expired CA, if the others are too few to remove them. Only the file's
+/// members get its CA.
+fn needs_leaving_members(cluster: &ClusterTls<'_>) -> Option<Finding> {
+    let stuck = cluster.leaving.iter().filter(|member| member.has_expired_ca());
+    let stuck = stuck.filter_map(|member| cluster.live_member(member));
+    let stuck: Vec<_> = stuck.filter(|it| it.role == Role::Voter).flat_map(|it| &it.name).collect();
+    if stuck.is_empty() || stuck.len() * 2 < cluster.live.voters().count() {
+        return None;
+    }
+
+    let names = listed(&stuck);
+    let keep = format!("write {names} into the file until the cluster is back");
+    Code::ExpiredCaNeedsOutage
+        .refusal(format!("the CA has expired, and the cluster has no majority without {names}"))
+        .detail("only the members in the file get its CA")
+        .help(HintTask::RestoreEntry.say(keep).about(stuck))
+        .into()
 }
 
 /// Returns the job that restarts a member with the settings that its host has. It needs no answer from the cluster.
