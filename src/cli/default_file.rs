@@ -88,7 +88,7 @@ fn takes_default(command: &str, given: &ArgMatches, default: &OsStr) -> bool {
     takes_file && OTHER_TARGETS.iter().all(|id| values(given, id).is_empty())
 }
 
-/// Whether each URL in `ETCDCTL_ENDPOINTS` is a client URL in this file.
+/// Whether `ETCDCTL_ENDPOINTS` has a client URL of this file. The others may be those of members that an edit has removed.
 fn has_those_endpoints(path: &OsStr) -> bool {
     let (path, listed) = (Path::new(path), variable(ETCDCTL_ENDPOINTS).unwrap_or_default());
     let Some(Ok(file)) = file::can_be_read_again(path).then(|| file::topology(path)) else {
@@ -97,8 +97,7 @@ fn has_those_endpoints(path: &OsStr) -> bool {
     let is_own = |url: &Url| {
         !url.is_loopback() && file.members.iter().any(|it| it.client_urls.contains(url))
     };
-    let listed = Urls::from_setting(&listed.to_string_lossy());
-    !listed.is_empty() && listed.iter().all(is_own)
+    Urls::from_setting(&listed.to_string_lossy()).iter().any(is_own)
 }
 
 /// Whether a command without `-f` would take this file, whatever its endpoints are.

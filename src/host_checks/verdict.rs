@@ -39,6 +39,8 @@ pub struct HostCheck {
     pub findings: Vec<Finding>,
     /// The facts of the hosts, and the only settings that a run may write there. `None`: the driver probes no hosts.
     pub(crate) hosts: Option<HostSection>,
+    /// The facts with each member's connections, of which `hosts` keeps only those to the URLs that go away.
+    pub(crate) sites_as_read: Option<MemberSites>,
     /// What the file's `install` and `tls` sections put on each host.
     pub(crate) provisions: Provisions,
     /// The quota that each starting member will run with, where its host has one.
@@ -76,6 +78,7 @@ impl HostCheck {
         }
 
         self.hosts = Some(review.section(plan, sites.clone(), settings));
+        self.sites_as_read = Some(sites.clone());
         (self.quotas, self.originals) = (review.quotas, review.originals);
         self.control_plane = review.control_plane;
         if !plan.is_recovery() {

@@ -111,7 +111,7 @@ impl<'a> Decision<'a> {
             evidence.checks.extend(skipped.cloned());
         } else {
             evidence.checks.extend_from_slice(findings);
-            evidence.hosts = check.sites().cloned().or(evidence.hosts.take());
+            evidence.hosts = check.sites_as_read.clone().or(evidence.hosts.take());
         }
 
         if self.lacks_probes() && !matches!(situation, Situation::Bootstrap) {

@@ -26,7 +26,8 @@ run_etcdctl() {
   (eval "$command" && exec "$@") <"$folder/input" 3<&- &
   etcdctl=$!
   exec 4>"$folder/input"
-  supervise "$etcdctl" >&4 4>&- 2>/dev/null &
+  # Without `exec`, the shell would keep a copy of descriptor 4, and etcdctl's input would never end.
+  (exec >&4 4>&- 2>/dev/null && supervise "$etcdctl") &
   supervisor=$!
   exec 4>&-
   rm -r "$folder"
