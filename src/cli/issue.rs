@@ -171,8 +171,8 @@ fn say_how_to_list(wanted: &LoadedTopology, name: &str, certificate: &Path, cons
         )
     } else {
         let cert = scalar(&whole.strip_prefix(&folder).unwrap_or(&whole).to_string_lossy());
-        let entry = format!("- {{ name: {}, cert: {cert} }}", scalar(name));
-        format!("So that no plan locks it out, add it to `clients` in the file: {}", code(entry))
+        let entry = format!("{{ name: {}, cert: {cert} }}", scalar(name));
+        format!("So that no plan locks it out, add {} to `clients` in the file.", code(entry))
     });
 }
 

@@ -122,7 +122,12 @@ impl ApplicationFiles {
         key: &ApplicationKey,
         authorities: &str,
     ) -> Result<(), Finding> {
-        fs::create_dir_all(&self.folder).map_err(|error| file::unwritable(&self.folder, &error))?;
+        if !self.folder.exists() {
+            let unwritable = |error| file::unwritable(&self.folder, &error);
+            fs::create_dir_all(&self.folder).map_err(unwritable)?;
+            // The certificate beside a key is meant to be committed.
+            file::create(&self.folder.join(".gitignore"), "*.key\n", 0o644)?;
+        }
         if let ApplicationKey::New { pem, .. } = key {
             file::create(&self.key, pem, 0o600)?;
         }
