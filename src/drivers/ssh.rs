@@ -195,7 +195,8 @@ impl SshDriver {
         let planned = self.planned.get_mut().unwrap_or_else(PoisonError::into_inner).take();
         let worked_on: BTreeSet<_> = Job::all(plan).into_iter().map(|job| job.member).collect();
         let is_enough = |planned: &ProbeResults| {
-            Some(&planned.hosts) == plan.sites() && planned.untested.is_disjoint(&worked_on)
+            plan.sites().is_some_and(|sites| *sites == planned.hosts.without_connections())
+                && planned.untested.is_disjoint(&worked_on)
         };
 
         self.gathered = match planned.filter(is_enough) {

@@ -8,6 +8,13 @@ use crate::cluster::observation::Observation;
 use crate::evidence::hosts::{MemberSites, SiteProbeResult};
 
 impl MemberSites {
+    /// Returns the facts as a plan has them.
+    pub(crate) fn without_connections(&self) -> Self {
+        let mut all = self.clone();
+        all.take_connected(&Observation::default(), &[]);
+        all
+    }
+
     /// Takes all connections out of the facts, which a plan's id covers, and returns those to the `removed` URLs.
     pub(crate) fn take_connected(
         &mut self,
