@@ -281,6 +281,11 @@ impl ConnectionFlags {
         Self { endpoints: Vec::new(), cacert, cert, key, user }
     }
 
+    /// Takes this `USER` or `USER:PASSWORD` instead, if there is one.
+    pub(super) fn with_user(self, user: Option<String>) -> Self {
+        Self { user: user.or(self.user), ..self }
+    }
+
     /// Returns the user and its password, for a cluster whose endpoints and certificates come from a host.
     pub(super) fn login(&self, wanted: Option<&LoadedTopology>) -> Result<Settings, Finding> {
         self.merged(wanted, Self::etcdctl().only_user())

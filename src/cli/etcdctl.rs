@@ -9,12 +9,15 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
 
+use signal_hook::consts::SIGINT;
+use signal_hook::low_level::emulate_default_handler;
+
 use crate::backend::keys::last_apply;
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, StockHint};
 use crate::base::url::Urls;
 use crate::cli::args::EtcdctlArgs;
-use crate::cli::connection::ConnectionFlags;
+use crate::cli::connection::{ConnectionFlags, variable};
 use crate::cli::console::Console;
 use crate::cli::file::{self, LoadedTopology};
 use crate::cli::{Exit, block_on, until_interrupted};
@@ -26,7 +29,7 @@ use crate::gather::look::look;
 use crate::report::code;
 use crate::topology::{DriverKind, PLACEHOLDER_NAME, Topology};
 
-use command::EtcdctlCommand;
+use command::{EtcdctlCommand, empty_login};
 
 /// The variables that could lead etcdctl elsewhere, or conflict with a flag.
 const REPLACED: [&str; 10] = [
@@ -50,10 +53,16 @@ pub(super) fn run(args: &EtcdctlArgs, console: Console) -> Result<Exit, Vec<Find
     let uses_ssh = |file: &Topology| {
         file.driver.kind == DriverKind::Ssh || file.connect.ssh_access().is_needed()
     };
-    match &wanted {
-        Some(wanted) if !uses_ssh(wanted) => on_this_machine(args, &command, wanted, console),
-        _ => block_on(on_a_host(args, &command, wanted.as_ref(), console)),
+    if let Some(wanted) = wanted.as_ref().filter(|wanted| !uses_ssh(wanted)) {
+        return on_this_machine(args, &command, wanted, console);
     }
+
+    let status = block_on(on_a_host(args, &command, wanted.as_ref(), console))?;
+    // A shell ends its script after Ctrl-C only if the command has died of that signal.
+    if status == relay::INTERRUPTED {
+        let _ = emulate_default_handler(SIGINT);
+    }
+    Ok(Exit::OfEtcdctl(status))
 }
 
 async fn on_a_host(
@@ -61,8 +70,14 @@ async fn on_a_host(
     command: &EtcdctlCommand,
     wanted: Option<&LoadedTopology>,
     console: Console,
-) -> Result<Exit, Vec<Finding>> {
+) -> Result<u8, Vec<Finding>> {
     let login = ConnectionFlags::of_variables().login(wanted)?;
+    if !command.has("--user") && login.password.as_ref().is_some_and(|it| it.0.is_empty()) {
+        return Err(empty_login().into());
+    }
+    if variable("ETCDCTL_CERT").is_some() && !command.has("--cert") {
+        console.note("Ignoring `ETCDCTL_CERT`: etcdctl uses the certificate on the member's host.");
+    }
     let terminal = Arc::new(console);
     let hosts = match wanted {
         Some(wanted) => EtcdctlHosts::of_file(wanted, &wanted.folder(), terminal),
@@ -94,7 +109,7 @@ async fn on_a_host(
         console
             .report(&[Code::RecordsPermissionDenied.warning(message).help(StockHint::LogInAsRoot)]);
     }
-    Ok(Exit::OfEtcdctl(status))
+    Ok(status)
 }
 
 /// Replaces this process with etcdctl, and so returns only an error.
@@ -105,7 +120,8 @@ fn on_this_machine(
     console: Console,
 ) -> Result<Exit, Vec<Finding>> {
     let settings = block_on(async {
-        let cluster = ConnectionFlags::of_variables().cluster(Some(wanted), console).await?;
+        let flags = ConnectionFlags::of_variables().with_user(command.login());
+        let cluster = flags.cluster(Some(wanted), console).await?;
         let live = look(&cluster).await?;
         let name =
             last_apply::settings(&cluster, &live).await.ok().and_then(|record| record.cluster_name);

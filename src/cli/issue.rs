@@ -35,7 +35,7 @@ pub(super) fn run(args: &IssueArgs, console: Console) -> Result<Exit, Vec<Findin
             .refusal(format!("{} has no `tls` section", code(args.file.display())))
             .help("name the cluster's CA and its key there: `tls: { ca: FILE, caKey: FILE }`")
     })?;
-    let files = ApplicationFiles::read(&args.out, &args.name)?;
+    let files = ApplicationFiles::read(&args.out, &args.name, &wanted.cluster.name)?;
     let key = files.key(args.csr.as_deref())?;
     let application = application(args, &wanted, tls, files.old.as_ref())?;
 
@@ -193,6 +193,7 @@ fn etcdctl_variables(file: &Topology, files: &ApplicationFiles) -> String {
         ("CERT", path(&files.certificate)),
         ("KEY", path(&files.key)),
     ];
-    all.map(|(name, value)| format!("export ETCDCTL_{name}={}\n", shell_words::quote(&value)))
-        .concat()
+    // After `--csr`, only the application knows where its key is.
+    let known = all.into_iter().filter(|(name, _)| *name != "KEY" || files.key.exists());
+    known.map(|(name, it)| format!("export ETCDCTL_{name}={}\n", shell_words::quote(&it))).collect()
 }

@@ -2,9 +2,11 @@
 
 use crate::base::finding::{Code, Finding};
 use crate::base::text::{Text, listed};
+use crate::evidence::key_deletion::KeyDeletion;
 use crate::plan::Plan;
 use crate::plan::Summary;
 use crate::plan::purpose::PlanPurpose;
+use crate::plan::start_settings::tls_defaults::ADMIN_FILES;
 use crate::report::{
     Depth, ReportAudience, code, counted, new_hosts, recorded_settings, routine, settings,
 };
@@ -34,9 +36,15 @@ pub(super) fn summary(plan: &Plan, worst_problem: Option<&Finding>) -> Option<St
         );
     }
     if plan.steps.is_empty() && !plan.key_deletions().is_empty() {
-        return Some(
-            "The plan only deletes the keys that an unfinished apply has left.".to_owned(),
-        );
+        let is_of_member = |it: &KeyDeletion| plan.base.member(it.member_id).is_some();
+        let mut paths =
+            plan.key_deletions().iter().filter(|it| is_of_member(it)).flat_map(|it| &it.paths);
+        let outlook = if paths.any(|path| path.starts_with(ADMIN_FILES)) {
+            "The plan deletes the keys of `tls.admin`. With authentication on, etcdplan then needs `connect.user`."
+        } else {
+            "The plan only deletes the keys that an unfinished apply has left."
+        };
+        return Some(outlook.to_owned());
     }
     if plan.steps.is_empty() {
         return Some(what_matches(plan, worst_problem));

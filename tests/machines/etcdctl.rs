@@ -86,7 +86,7 @@ fn everything_passes_through() {
         fs::read_to_string(desk().join("stdout")).unwrap().contains(TEXT).then_some(())
     });
     watch.interrupt();
-    watch.finish().expect(130);
+    assert_eq!(watch.finish().code, None, "it dies of the signal");
     assert_eq!(run(1, "pgrep -x etcdctl; true"), "");
 }
 
@@ -121,6 +121,14 @@ pub(crate) fn admin(_: &Layout) {
     assert_eq!([1, 2, 3].map(|host| run(host, ADMIN_KEYS)), ["root 600"; 3]);
     assert_no_changes();
     apply("--restart h1", 0);
+
+    script("ctl user add al:one; ctl user get al");
+    assert_eq!(script("ctl put a b --user al </dev/null >&2 || echo $?"), "3\n");
+    assert_eq!(etcdctl("get a", 0).stdout, "");
+    operator::set_variable("ETCD_CLIENT_CERT_AUTH", "false");
+    plan("", 3).mentions(&["E0357", "tls.admin"]);
+    operator::set_variable("ETCD_CLIENT_CERT_AUTH", "true");
+    apply("", 0);
 
     let doctor = || Run::start(&format!("doctor -f {TOPOLOGY} --no-keys")).finish().all;
     assert!(!doctor().contains("23150"));

@@ -5,22 +5,39 @@ use std::ffi::OsString;
 
 use crate::base::finding::{Code, Finding};
 
-/// The flags without a value that may stand before a command's name, or among the arguments that are counted here. Any other
-/// flag without `=` takes the next word.
-const SWITCHES: [&str; 13] = [
+/// The flags without a value. Any other flag without `=` takes the next word, unless that begins with `--`: a switch of a
+/// later etcdctl must not hide the flag after it.
+const SWITCHES: [&str; 30] = [
+    "--auto-compact",
+    "--auto-defrag",
+    "--cluster",
+    "--count-only",
     "--debug",
+    "--dest-insecure-transport",
+    "--detail",
+    "--from-key",
+    "--help",
     "--hex",
+    "--ignore-lease",
+    "--ignore-value",
     "--insecure-discovery",
     "--insecure-skip-tls-verify",
     "--insecure-transport",
-    "--help",
-    "-h",
-    "--cluster",
-    "--prev-kv",
-    "--ignore-value",
-    "--ignore-lease",
     "--interactive",
+    "--keys",
+    "--keys-only",
+    "--no-dest-prefix",
     "--no-password",
+    "--once",
+    "--physical",
+    "--prefix",
+    "--prev-kv",
+    "--print-value-only",
+    "--progress-notify",
+    "--range",
+    "--stream",
+    "-h",
+    "-i",
 ];
 
 const EDIT_THE_FILE: &str = "edit `members` in the file, then: `etcdplan apply -f FILE`";
@@ -68,15 +85,17 @@ pub(super) struct EtcdctlCommand {
 /// What a command reads from standard input. Any other must leave that to the script which runs it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct ExpectedInput {
-    /// How many lines are passwords. They come first.
-    pub passwords: usize,
+    /// Whether the first line is the password of the user who logs in.
+    pub logs_in: bool,
+    /// How many of the next lines are a new password.
+    pub new_passwords: usize,
     pub has_data: bool,
 }
 
 impl EtcdctlCommand {
     pub(super) fn new(arguments: &[OsString]) -> Self {
         let mut command = Self { flags: Vec::new(), words: Vec::new(), has_separator: false };
-        let mut rest = arguments.iter().map(|word| word.to_string_lossy().into_owned());
+        let mut rest = arguments.iter().map(|word| word.to_string_lossy().into_owned()).peekable();
         while let Some(word) = rest.next() {
             if command.has_separator || !word.starts_with('-') || word == "-" {
                 command.words.push(word);
@@ -93,7 +112,8 @@ impl EtcdctlCommand {
                     [name, value].map(|part| String::from_utf8_lossy(part).into_owned());
                 command.flags.push((name, Some(value)));
             } else {
-                let value = if SWITCHES.contains(&&*word) { None } else { rest.next() };
+                let value =
+                    rest.next_if(|next| !SWITCHES.contains(&&*word) && !next.starts_with("--"));
                 command.flags.push((word, value));
             }
         }
@@ -117,6 +137,11 @@ impl EtcdctlCommand {
             return Err(refused(flag, "it may lead to another cluster")
                 .help("to ask every member, use etcdctl's `--cluster`")
                 .help("to ask one member, name its host: `etcdplan etcdctl --from-host HOST -- endpoint status`"));
+        }
+        if self.login().is_some_and(|it| matches!(it.split_once(':'), Some(("", _) | (_, ""))))
+            || self.value("--user") == Some("")
+        {
+            return Err(empty_login());
         }
         if self.has("--data-dir") {
             return Err(refused("--data-dir", "it rewrites a data directory").help(
@@ -150,9 +175,16 @@ impl EtcdctlCommand {
             self.is(&["user", "passwd"]) || (self.is(&["user", "add"]) && !has_new_password);
         let puts = self.is(&["put"]) && self.words.len() < 3 && !self.has("--ignore-value");
         ExpectedInput {
-            passwords: usize::from(logs_in) + if sets_password { 2 } else { 0 },
+            logs_in,
+            new_passwords: if sets_password { 2 } else { 0 },
             has_data: puts || self.is(&["txn"]),
         }
+    }
+
+    /// Returns the user that the flags name, as `USER` or `USER:PASSWORD`.
+    pub(super) fn login(&self) -> Option<String> {
+        let user = self.value("--user")?;
+        Some(self.value("--password").map_or_else(|| user.to_owned(), |it| format!("{user}:{it}")))
     }
 
     /// Whether only the leader can serve the command.
@@ -173,6 +205,21 @@ impl EtcdctlCommand {
         let mut words = self.words.iter().filter(|word| !word.is_empty() && *word != "-");
         names.iter().all(|name| words.next().is_some_and(|word| name.starts_with(word.as_str())))
     }
+}
+
+impl ExpectedInput {
+    /// How many lines are passwords.
+    pub(super) fn passwords(self) -> usize {
+        usize::from(self.logs_in) + self.new_passwords
+    }
+}
+
+/// An unset variable in a script must not turn a user's command into root's.
+pub(super) fn empty_login() -> Finding {
+    Code::EtcdctlCommandRefused
+        .refusal("the user or its password is empty")
+        .detail("etcdctl would not log in, and would act with the rights of the certificate")
+        .help("give both, or leave the user out")
 }
 
 #[cfg(test)]
@@ -204,6 +251,12 @@ mod tests {
             "lock a -- id",
             "watch a -- id",
             "w -i",
+            "watch a --prefix -- id",
+            "watch a --a-later-switch -- id",
+            "get a --keys-only --endpoints b",
+            "put a b --user al:",
+            "put a b --user ''",
+            "put a b --user al --password ''",
         ] {
             assert!(command(line).check().is_err(), "{line}");
         }
@@ -236,9 +289,11 @@ mod tests {
             ("user add --no-password a", 0, false),
             ("--user root user passwd a", 3, false),
             ("--user root:b put a", 0, true),
+            ("get a --prefix --user al", 1, false),
             ("--user root --password b get a", 0, false),
         ] {
-            assert_eq!(command(line).input(false), ExpectedInput { passwords, has_data }, "{line}");
+            let input = command(line).input(false);
+            assert_eq!((input.passwords(), input.has_data), (passwords, has_data), "{line}");
         }
     }
 }

@@ -1,9 +1,9 @@
 //! Connects this process's streams and signals to an `etcdctl` that runs on a host.
 
 use std::fs::File as StdFile;
-use std::io;
 use std::os::fd::{AsFd, OwnedFd};
 use std::time::Duration;
+use std::{io, mem};
 
 use rustix::termios::{LocalModes, OptionalActions, Termios, tcgetattr, tcsetattr};
 use tokio::fs::File;
@@ -14,14 +14,14 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::timeout;
 
 use crate::base::finding::{Code, Finding};
-use crate::cli::etcdctl::command::ExpectedInput;
+use crate::cli::etcdctl::command::{ExpectedInput, empty_login};
 use crate::drivers::{EtcdctlInput, RunningEtcdctl};
 
 /// How long etcdctl may take to end after Ctrl-C. `lock` and `elect` first give up their key.
 const PATIENCE: Duration = Duration::from_secs(10);
 
 /// The exit codes that a shell reports for SIGINT, SIGPIPE and SIGTERM.
-const INTERRUPTED: u8 = 130;
+pub(super) const INTERRUPTED: u8 = 130;
 const BROKEN_PIPE: u8 = 141;
 const TERMINATED: u8 = 143;
 
@@ -43,7 +43,7 @@ pub(super) async fn until_it_ends(
     let mut ending = Box::pin(async {
         // A closed standard error stops nothing.
         let of_errors = async {
-            let _ = forward_errors(errors, stderr, expected.passwords > 0).await;
+            let _ = forward_errors(errors, stderr, expected.passwords() > 0).await;
             Ok(())
         };
         match tokio::try_join!(copy(&mut output, &mut stdout), of_errors) {
@@ -57,9 +57,7 @@ pub(super) async fn until_it_ends(
 
     let by_signal = tokio::select! {
         status = &mut ending => return status,
-        Err(error) = forward_input(&mut input, expected) => {
-            return Err(Code::LocalSystemError.error("cannot read the standard input").detail(error));
-        }
+        Err(why) = forward_input(&mut input, expected) => return Err(why),
         _ = interrupt.recv() => INTERRUPTED,
         _ = terminate.recv() => TERMINATED,
     };
@@ -72,15 +70,22 @@ pub(super) async fn until_it_ends(
     }
 }
 
-/// Fails only if the standard input cannot be read. If etcdctl is gone, its exit code says why.
-async fn forward_input(input: &mut EtcdctlInput, expected: ExpectedInput) -> io::Result<()> {
-    let ExpectedInput { mut passwords, has_data } = expected;
-    let (mut stdin, mut buffer) = (stream(io::stdin())?, vec![0; 1 << 16]);
+/// Fails if the standard input cannot be read, or lacks the user's password. If etcdctl is gone, its exit code says why.
+async fn forward_input(input: &mut EtcdctlInput, expected: ExpectedInput) -> Result<(), Finding> {
+    let unreadable =
+        |why: io::Error| Code::LocalSystemError.error("cannot read the standard input").detail(why);
+    let ExpectedInput { mut logs_in, has_data, .. } = expected;
+    let mut passwords = expected.passwords();
+    let (mut stdin, mut buffer) = (stream(io::stdin()).map_err(unreadable)?, vec![0; 1 << 16]);
     let mut hidden = (passwords > 0).then(HiddenTyping::begin).flatten();
 
     while passwords > 0 || has_data {
-        let length = stdin.read(&mut buffer).await?;
+        let length = stdin.read(&mut buffer).await.map_err(unreadable)?;
         let bytes = buffer.get(..length).unwrap_or_default();
+        // etcdctl trims the password.
+        if mem::take(&mut logs_in) && bytes.first().is_none_or(u8::is_ascii_whitespace) {
+            return Err(empty_login());
+        }
         if bytes.is_empty() || input.send(bytes).await.is_err() {
             break;
         }

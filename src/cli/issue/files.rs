@@ -1,6 +1,7 @@
 //! The files of one application. Only its own certificate, and a `ca.crt` that `issue` has written, are ever replaced.
 
 use std::fs;
+use std::os::unix::fs::{MetadataExt as _, chown};
 use std::path::{Path, PathBuf};
 
 use x509_parser::certification_request::X509CertificationRequest;
@@ -15,11 +16,12 @@ use crate::evidence::hosts::Certificate;
 use crate::report::code;
 use crate::supplies::issue::new_key;
 
-/// The first line of a file of CAs that `issue` may replace. Readers of PEM skip it.
-const WRITTEN_BY_ISSUE: &str = "# The CAs of an etcd cluster, written by `etcdplan issue`\n";
+/// How a file of CAs that `issue` may replace begins. The cluster's name follows. Readers of PEM skip that line.
+const WRITTEN_BY_ISSUE: &str = "# Written by `etcdplan issue` for the cluster ";
 
 pub(super) struct ApplicationFiles {
     folder: PathBuf,
+    cluster: String,
     pub certificate: PathBuf,
     pub key: PathBuf,
     pub authorities: PathBuf,
@@ -52,8 +54,8 @@ impl ApplicationKey {
 }
 
 impl ApplicationFiles {
-    /// Fails if the certificate's path has anything but an application's certificate.
-    pub(super) fn read(folder: &Path, name: &str) -> Result<Self, Finding> {
+    /// Fails if the certificate's path has anything but an application's certificate, or the files are another cluster's.
+    pub(super) fn read(folder: &Path, name: &str, cluster: &str) -> Result<Self, Finding> {
         if name.eq_ignore_ascii_case("ca") {
             return Err(Code::Usage
                 .error("`ca.crt` is the file of the CAs")
@@ -81,15 +83,24 @@ impl ApplicationFiles {
 
         // The directory may be the one with `tls.ca`.
         let is_free = |path: &Path| {
-            Ok::<_, Finding>(
-                text_of(path)?.is_none_or(|it| it.starts_with(WRITTEN_BY_ISSUE.trim_end())),
-            )
+            Ok::<_, Finding>(text_of(path)?.is_none_or(|it| it.starts_with(WRITTEN_BY_ISSUE)))
         };
         let authorities = if is_free(&usual)? { usual } else { own };
         if !is_free(&authorities)? {
             return Err(not_ours(&authorities, "was not written by `issue`"));
         }
-        Ok(Self { folder: folder.to_owned(), certificate, key, authorities, old })
+        let cluster = cluster.escape_debug().to_string();
+        let text = text_of(&authorities)?.unwrap_or_default();
+        let owner = text.lines().next().and_then(|line| line.strip_prefix(WRITTEN_BY_ISSUE));
+        if let Some(other) = owner.filter(|owner| *owner != cluster) {
+            let (folder, other) = (code(folder.display()), code(other));
+            let cas = code(authorities.display());
+            return Err(Code::FileExists
+                .error(format!("{folder} is for the cluster {other}, so nothing is written"))
+                .help("choose another directory")
+                .help(format!("if the cluster was renamed, delete {cas}, and run this again")));
+        }
+        Ok(Self { folder: folder.to_owned(), cluster, certificate, key, authorities, old })
     }
 
     /// Returns the key of the `request`, or else the one that the application has, or else a new one.
@@ -131,13 +142,19 @@ impl ApplicationFiles {
         if let ApplicationKey::New { pem, .. } = key {
             file::create(&self.key, pem, 0o600)?;
         }
-        file::replace(&self.authorities, &format!("{WRITTEN_BY_ISSUE}{authorities}"), 0o644)?;
-        file::replace(
-            &self.certificate,
-            &issued.all().map(Certificate::to_pem).collect::<String>(),
-            0o644,
-        )
+        renew(&self.authorities, &format!("{WRITTEN_BY_ISSUE}{}\n{authorities}", self.cluster))?;
+        renew(&self.certificate, &issued.all().map(Certificate::to_pem).collect::<String>())
     }
+}
+
+/// Writes a public file. One that exists keeps its mode and its owner, so that the application can still read it.
+fn renew(path: &Path, text: &str) -> Result<(), Finding> {
+    let old = path.metadata();
+    file::replace(path, text, 0o644)?;
+    let Ok(old) = old else { return Ok(()) };
+    // Only root may give a file away.
+    let _ = chown(path, Some(old.uid()), Some(old.gid()));
+    fs::set_permissions(path, old.permissions()).map_err(|error| file::unwritable(path, &error))
 }
 
 /// Returns `None` if nothing is at that path.

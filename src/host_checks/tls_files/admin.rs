@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use crate::access::port::Port;
 use crate::base::finding::{Code, Finding};
 use crate::base::help::HintPremise;
 use crate::base::text::listed;
@@ -16,6 +17,7 @@ use crate::plan::start_settings::tls_defaults::admin_paths;
 use crate::topology::TlsSide;
 
 const ROOT: &str = "root";
+const NEEDS_FLAG: &str = "etcd takes a user from a certificate only with `--client-cert-auth`";
 
 impl ClusterTls<'_> {
     /// Returns the certificate that the file asks for, unless the member's host has it.
@@ -60,14 +62,33 @@ impl ClusterTls<'_> {
         member.present_port(TlsSide::Clients).trust().is_some_and(|trust| trust.admits(issuer))
     }
 
+    /// Refuses settings with which a member would no longer take `root` from the certificate.
+    pub(super) fn ends_admin_login(&self) -> Option<Finding> {
+        let ends = |member: &&MemberTls<'_>| {
+            takes_users(member.present_port(TlsSide::Clients))
+                && !takes_users(member.next_port(TlsSide::Clients))
+        };
+        let members: Vec<_> = self.members.iter().filter(ends).map(MemberTls::name).collect();
+        (self.tls.admin && !members.is_empty()).then(|| {
+            Code::WouldLockClientOut
+                .refusal(format!(
+                    "the certificate of `tls.admin` would be no login on {}",
+                    listed(members)
+                ))
+                .detail(NEEDS_FLAG)
+                .help("set `ETCD_CLIENT_CERT_AUTH: \"true\"` in `host.env`")
+                .help(
+                    HintPremise::OtherGoal
+                        .say("if no user logs in by a certificate, delete `tls.admin`"),
+                )
+        })
+    }
+
     /// Warns of the members whose hosts get the certificate, and that take no user from any.
     pub(super) fn ignored_admin(&self, writes: &[TlsWrite]) -> Option<Finding> {
         let ignores = |member: &&MemberTls<'_>| {
             writes.iter().any(|write| member.owns(write) && write.adds_admin())
-                && !member
-                    .next_port(TlsSide::Clients)
-                    .get("CLIENT_CERT_AUTH")
-                    .is_some_and(SettingName::is_true)
+                && !takes_users(member.next_port(TlsSide::Clients))
         };
         let members: Vec<_> = self.members.iter().filter(ignores).map(MemberTls::name).collect();
         let help = "before you turn authentication on, set `ETCD_CLIENT_CERT_AUTH: \"true\"` in `host.env`";
@@ -77,8 +98,12 @@ impl ClusterTls<'_> {
                     "the certificate of `tls.admin` is no login on {}",
                     listed(members)
                 ))
-                .detail("etcd takes a user from a certificate only with `--client-cert-auth`")
+                .detail(NEEDS_FLAG)
                 .help(HintPremise::Later.say(help))
         })
     }
+}
+
+fn takes_users(port: Port<'_>) -> bool {
+    port.get("CLIENT_CERT_AUTH").is_some_and(SettingName::is_true)
 }

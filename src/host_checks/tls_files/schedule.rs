@@ -147,7 +147,8 @@ impl Schedule<'_> {
 
 /// Whether the member cannot run without this write.
 pub(crate) fn is_vital(hosts: &MemberSites, write: &TlsWrite) -> bool {
-    write.repairs() || write.reason() == Some(ReasonToIssue::Missing) || is_absent(hosts, write)
+    let is_missing = write.reason() == Some(ReasonToIssue::Missing) || is_absent(hosts, write);
+    write.repairs() || (is_missing && !write.adds_admin())
 }
 
 fn is_absent(hosts: &MemberSites, write: &TlsWrite) -> bool {

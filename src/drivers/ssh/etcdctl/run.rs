@@ -123,8 +123,9 @@ impl EtcdctlEnd {
         let status = self.ssh.wait().await.ok().and_then(|status| status.code());
         let status =
             status.filter(|code| *code != SSH_FAILED).and_then(|code| code.try_into().ok());
-        status
-            .ok_or_else(|| lost_connection(&self.host).detail("the command may have taken effect"))
+        status.ok_or_else(|| {
+            lost_connection(&self.host).into_error().detail("the command may have taken effect")
+        })
     }
 }
 
