@@ -20,7 +20,9 @@ pub(super) fn review(plan: &Plan, recording: &Recording, hosts: &MemberSites) ->
     };
 
     let stays = |write: &&TlsWrite| {
-        tls_files::is_vital(hosts, write)
+        let is_started = left.steps_of(&write.member).any(|step| step.op().starts());
+        write.repairs()
+            || (is_started && tls_files::is_vital(hosts, write))
             || plan.prepares(&write.member)
             || intent.scopes.iter().any(|scope| scope.effects.contains(&write.effect()))
     };

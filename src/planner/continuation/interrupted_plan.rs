@@ -47,8 +47,19 @@ impl InterruptedPlan {
         }
 
         let begun = is_same_file.then(|| begun_restarts(intent));
-        let plan = draft_for(&then, &flags_then(intent, &now.live, asked), begun.as_ref());
-        Self::find(plan, intent, now, &asked.members.replace)
+        let find = |flags: &ChangeRequest| {
+            Self::find(draft_for(&then, flags, begun.as_ref()), intent, now, &asked.members.replace)
+        };
+        let mut flags = flags_then(intent, &now.live, asked);
+        find(&flags).or_else(|| {
+            // Only its host showed why a dead member was to be restarted.
+            let dead = intent.base.members.iter().filter(|member| member.health == Health::Dead);
+            let mut dead = &dead.filter_map(|it| it.name.clone()).collect::<BTreeSet<_>>()
+                & &begun.as_ref()?.members;
+            dead.first()?;
+            flags.members.restart.append(&mut dead);
+            find(&flags)
+        })
     }
 
     /// Matches `plan` against the intent, and finds how many of its steps are done. Returns `None` if the operator asks

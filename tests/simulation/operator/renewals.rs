@@ -15,7 +15,7 @@ impl Life {
         if !self.world.is_healthy() || without_steps.needs_run() {
             return;
         }
-        let files = members(&self.world).flat_map(|(_, host)| &host.tls);
+        let files = members(&self.world).flat_map(|(_, host)| host.tls.iter().chain([&host.admin]));
         let Some(first) = files.filter_map(|it| Some(it.certificate.as_ref()?.expires)).min()
         else {
             return;
