@@ -17,6 +17,9 @@ use crate::cli::invocation::FILE_ARGUMENT;
 /// The default file in the working directory.
 pub(super) const NAME: &str = "etcdplan.yaml";
 
+/// The help of `-f` in a command that has no positional `FILE`.
+pub(super) const FLAG_HELP: &str = "Topology file [default: $ETCDPLAN_FILE, then ./etcdplan.yaml]";
+
 const ABOUT: &str = "Same as -f [default: $ETCDPLAN_FILE, then ./etcdplan.yaml]";
 
 /// The arguments that disable the default file, because with them the operator may mean a different cluster.

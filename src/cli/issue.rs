@@ -187,13 +187,14 @@ fn etcdctl_variables(file: &Topology, files: &ApplicationFiles) -> String {
     }
 
     let path = |path: &Path| absolute(path).unwrap_or_default().display().to_string();
-    let all = [
-        ("ENDPOINTS", endpoints.into_iter().collect::<Urls>().to_string()),
-        ("CACERT", path(&files.authorities)),
-        ("CERT", path(&files.certificate)),
-        ("KEY", path(&files.key)),
-    ];
-    // After `--csr`, only the application knows where its key is.
-    let known = all.into_iter().filter(|(name, _)| *name != "KEY" || files.key.exists());
-    known.map(|(name, it)| format!("export ETCDCTL_{name}={}\n", shell_words::quote(&it))).collect()
+    let export =
+        |name, value: &str| format!("export ETCDCTL_{name}={}\n", shell_words::quote(value));
+    [
+        export("ENDPOINTS", &endpoints.into_iter().collect::<Urls>().to_string()),
+        export("CACERT", &path(&files.authorities)),
+        export("CERT", &path(&files.certificate)),
+        // After `--csr`, only the application knows where its key is.
+        if files.key.exists() { export("KEY", &path(&files.key)) } else { String::new() },
+    ]
+    .concat()
 }

@@ -138,7 +138,7 @@ impl Signer {
         ];
         fields.extended_key_usages =
             usages.into_iter().filter_map(|(has, usage)| has.then_some(usage)).collect();
-        let own = self.sign(fields, copied_subject, &public_key)?;
+        let own = self.sign(fields, copied_subject.as_ref(), &public_key)?;
         Ok(Certificate { following: new.chain(&self.certificate), ..own })
     }
 
@@ -172,7 +172,7 @@ impl Signer {
     fn sign(
         &self,
         mut fields: CertificateParams,
-        copied_subject: Option<Vec<u8>>,
+        copied_subject: Option<&Vec<u8>>,
         public_key: &[u8],
     ) -> Result<Certificate, AnyError> {
         let ca = CopiedFields::of(&self.certificate.der)?;
@@ -203,7 +203,7 @@ impl Signer {
             .into_iter()
             .find_map(scheme)
             .ok_or("the CA's key cannot sign certificates")?;
-        let subject = copied_subject.as_ref().unwrap_or(subject);
+        let subject = copied_subject.unwrap_or(subject);
         let signed = sequence(&[
             version,
             serial,

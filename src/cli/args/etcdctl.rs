@@ -7,6 +7,7 @@ use clap::Args;
 use color_print::cstr;
 
 use crate::cli::connection::SshFlags;
+use crate::cli::default_file;
 
 #[derive(Debug, Args)]
 #[command(override_usage = "etcdplan etcdctl [OPTIONS] -- <ARGUMENTS>...", after_help = cstr!("\
@@ -19,8 +20,7 @@ pub(in crate::cli) struct EtcdctlArgs {
     /// etcdctl's command and flags
     #[arg(required = true, trailing_var_arg = true)]
     pub arguments: Vec<OsString>,
-    /// Topology file [default: $ETCDPLAN_FILE, then ./etcdplan.yaml]
-    #[arg(
+    #[arg(help = default_file::FLAG_HELP, 
         short,
         long,
         value_name = "FILE",

@@ -7,6 +7,7 @@ use color_print::cstr;
 
 use crate::base::amount::TimeSpan;
 use crate::cli::args::init::simple_name;
+use crate::cli::default_file;
 
 #[derive(Debug, Args)]
 #[command(after_help = cstr!("\
@@ -22,8 +23,7 @@ pub(in crate::cli) struct IssueArgs {
     /// Directory for NAME.crt, NAME.key and ca.crt
     #[arg(short, long, value_name = "DIR", value_hint = ValueHint::DirPath)]
     pub out: PathBuf,
-    /// Topology file [default: $ETCDPLAN_FILE, then ./etcdplan.yaml]
-    #[arg(short, long, value_name = "FILE")]
+    #[arg(help = default_file::FLAG_HELP, short, long, value_name = "FILE")]
     pub file: PathBuf,
     /// etcd user to log in as; not for the HTTP gateway
     #[arg(long, value_name = "USER", value_parser = user)]
