@@ -20,7 +20,8 @@ pub(in crate::cli) struct EtcdctlArgs {
     /// etcdctl's command and flags
     #[arg(required = true, trailing_var_arg = true)]
     pub arguments: Vec<OsString>,
-    #[arg(help = default_file::FLAG_HELP, 
+    #[arg(
+        help = default_file::FLAG_HELP,
         short,
         long,
         value_name = "FILE",

@@ -98,7 +98,10 @@ fn needs_leaving_members(cluster: &ClusterTls<'_>) -> Option<Finding> {
     let stuck = cluster.leaving.iter().filter(|member| member.has_expired_ca());
     let stuck = stuck.filter_map(|member| cluster.live_member(member));
     let stuck: Vec<_> = stuck.filter(|it| it.role == Role::Voter).flat_map(|it| &it.name).collect();
-    if stuck.is_empty() || stuck.len() * 2 < cluster.live.voters().count() {
+    let others = cluster.peers().filter_map(|member| cluster.live_member(member));
+    let others = others.filter(|it| it.role == Role::Voter).count() - stuck.len();
+    let quorum = cluster.live.standing().quorum();
+    if others >= quorum || others + stuck.len() < quorum {
         return None;
     }
 

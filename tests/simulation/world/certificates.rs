@@ -189,7 +189,7 @@ impl Host {
     }
 
     pub fn has_due_certificate(&self, now: Duration) -> bool {
-        let mut all = self.tls.iter().flat_map(|files| &files.certificate);
+        let mut all = self.tls.iter().chain([&self.admin]).flat_map(|files| &files.certificate);
         all.any(|certificate| certificate.expires < self.clock(now + LIFETIME / 3))
     }
 
