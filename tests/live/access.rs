@@ -75,7 +75,7 @@ async fn a_reader_sees_a_learner_that_joined_by_a_snapshot() {
 
 #[tokio::test]
 async fn who_may_do_what() {
-    let root_only = "log in as a user with the `root` role";
+    let root_only = "set `tls.admin: true` in the file and apply it, or log in as a user with the `root` role: `--user` and ETCDPLAN_PASSWORD";
     for program in Program::all() {
         let mut servers = Servers::start(&program, 3, None, &[]);
         until(&connect(&servers), HEALTHY).await;
