@@ -175,6 +175,9 @@ pub trait Etcd: Clock + Sized {
     /// Checks which etcd features the cluster uses, as far as they affect an upgrade to `to`.
     fn features(&self, live: &Observation, to: Version) -> impl Future<Output = Features>;
 
+    /// Whether authentication is on, and this client's only login is the certificate of `tls.admin`.
+    fn needs_admin_certificate(&self) -> impl Future<Output = bool>;
+
     /// Asks each member that responded in `live` whether it has keys of the v2 API.
     fn v2_keys(&self, live: &Observation) -> impl Future<Output = Vec<V2KeysReport>>;
 

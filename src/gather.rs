@@ -97,6 +97,8 @@ pub(crate) async fn recording(
         removed_corrupt: cluster.removed_corrupt(&live).await,
         intent: last_apply::intent(cluster, &live).await?,
         unread_keys,
+        needs_admin_certificate: topology.is_some_and(|it| it.tls.is_some() && !it.has_admin())
+            && cluster.needs_admin_certificate().await,
         settings: given,
         originals,
         is_managed_by_kubespray,

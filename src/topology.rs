@@ -4,7 +4,7 @@
 //! them, and the rest of the program uses them unchanged.
 
 mod api_version;
-mod clients;
+pub(crate) mod clients;
 pub(crate) mod connect;
 mod deserialize;
 pub(crate) mod driver;
@@ -44,7 +44,7 @@ use crate::cluster::observation::{LiveMember, Observation};
 use crate::cluster::op::DataLocation;
 
 pub(crate) use api_version::is_in as has_api_version;
-pub(crate) use clients::Client;
+pub(crate) use clients::{Client, ClientFiles, WRITTEN_BY_ISSUE};
 pub(crate) use connect::{Connect, SshAccess};
 pub(crate) use driver::{Driver, DriverKind, Exec, Process, Ssh};
 pub(crate) use extends::merged_values;
@@ -133,9 +133,9 @@ impl Topology {
         self.tls.as_ref().is_some_and(|tls| tls.admin)
     }
 
-    /// Returns the PEM text of each client's certificate that could be read, by the client's name.
-    pub(crate) fn client_certificates(&self) -> BTreeMap<String, String> {
-        self.clients.iter().filter_map(|it| Some((it.name.clone(), it.pem.clone()?))).collect()
+    /// Returns what was read of each client's files, by the client's name.
+    pub(crate) fn client_files(&self) -> BTreeMap<String, ClientFiles> {
+        self.clients.iter().map(|it| (it.name.clone(), it.files.clone())).collect()
     }
 
     /// Whether an apply can change the etcd on a member's host, by a hook or from `install.from`.

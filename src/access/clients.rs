@@ -7,7 +7,7 @@ use crate::access::listeners::Listeners;
 use crate::access::port::{AllowedNames, Port, Rejection};
 use crate::base::amount::{day, seconds};
 use crate::base::finding::{Code, Finding};
-use crate::base::help::{Hint, HintTask};
+use crate::base::help::{Hint, HintPremise, HintTask};
 use crate::base::text::listed;
 use crate::base::url::Urls;
 use crate::cluster::observation::{LiveMember, Observation};
@@ -19,6 +19,8 @@ use crate::topology::{Client, Tls, TlsSide, Topology};
 pub(crate) struct ListedClient<'a> {
     pub entry: &'a Client,
     pub certificate: Option<Certificate>,
+    /// The CAs that it trusts, if they are known.
+    cas: Option<Certificate>,
     file: &'a Topology,
 }
 
@@ -43,12 +45,33 @@ impl<'a> ListedClient<'a> {
     pub(crate) fn all(file: &'a Topology) -> impl Iterator<Item = Self> {
         file.clients.iter().map(move |entry| Self {
             entry,
-            certificate: entry.pem.as_deref().and_then(Certificate::from_pem),
+            certificate: entry.files.certificate.as_deref().and_then(Certificate::from_pem),
+            cas: entry.files.trust.as_ref().and_then(|file| Certificate::from_pem(&file.pem)),
             file,
         })
     }
 
-    /// Judges the client by the CAs that the members have asked for in their handshakes.
+    /// Whether the client is known to accept a member's server certificate.
+    pub(crate) fn trusts(&self, served: &Certificate) -> bool {
+        self.cas.is_some() && self.distrust_of(served).is_none()
+    }
+
+    fn distrust_of(&self, served: &Certificate) -> Option<String> {
+        Trust::in_file(self.cas.as_ref()?, None).verify_issuers(served, None).err()?;
+        self.lacking_ca(&served.issuer.name)
+    }
+
+    /// Returns why the client would reject the server certificates from this CA, if it is known to.
+    pub(crate) fn distrust_of_issuer(&self, issuer: &Certificate) -> Option<String> {
+        let admits = Trust::in_file(self.cas.as_ref()?, None).admits(issuer);
+        self.lacking_ca(&issuer.subject.name).filter(|_| !admits)
+    }
+
+    fn lacking_ca(&self, name: &str) -> Option<String> {
+        Some(format!("`{}` lacks the CA `{name}`", self.entry.files.trust.as_ref()?.path))
+    }
+
+    /// Judges the client by what the members have shown, and asked for, in their handshakes.
     pub(crate) fn standing(&self, live: &Observation, seen: &Certificates) -> ClientStanding {
         let name = self.entry.name.clone();
         let Some(own) = &self.certificate else {
@@ -58,7 +81,8 @@ impl<'a> ListedClient<'a> {
         };
 
         let now = seconds(&live.observed_at);
-        let rejection = self.rejection(own, live, seen).map(|why| {
+        let distrust = || seen.served.values().find_map(|served| self.distrust_of(served));
+        let rejection = self.rejection(own, live, seen).or_else(distrust).map(|why| {
             Code::ClientCannotConnect
                 .warning(format!("the client `{name}` cannot connect"))
                 .detail(why)
@@ -106,15 +130,17 @@ impl<'a> ListedClient<'a> {
         (!allowed.fit(own)).then(|| Rejection::Name(allowed).of(own))
     }
 
-    /// Warns if none of the file's CAs accepts the client. A plan that has not read the hosts can say no more.
-    pub(crate) fn unlisted_issuer(&self) -> Option<Finding> {
+    /// Warns if the file's CAs and the client do not accept each other. A plan that has not read the hosts can say no more.
+    pub(crate) fn conflict_with_file(&self) -> Option<Finding> {
         let (own, cas) = (self.certificate.as_ref()?, client_authorities(self.file.tls.as_ref()?));
-        Trust { cas: cas.iter().collect(), now: None }.verify_issuers(own, None).err()?;
+        let why = match (Trust { cas: cas.iter().collect(), now: None }).verify_issuers(own, None) {
+            Ok(()) => self.distrust_of_issuer(cas.first()?)?,
+            Err(_) => format!(
+                "`{}` is from `{}`, which `tls` does not list",
+                self.entry.cert, own.issuer.name
+            ),
+        };
         let message = format!("this file would lock the client `{}` out", self.entry.name);
-        let why = format!(
-            "`{}` is from `{}`, which `tls` does not list",
-            self.entry.cert, own.issuer.name
-        );
         Some(Code::ClientCannotConnect.warning(message).detail(why).help(self.how_to_issue()))
     }
 
@@ -123,6 +149,20 @@ impl<'a> ListedClient<'a> {
         finding
             .detail(format!("cannot read a certificate from `{}`", self.entry.cert))
             .help("put the application's certificate there as PEM; a relative path starts at the topology file")
+    }
+
+    /// Reports that a plan takes the client's access away. That refuses a plan which `can_wait`.
+    pub(crate) fn lockout(&self, can_wait: bool, why: String, remedy: Hint) -> Finding {
+        let name = &self.entry.name;
+        let finding = if can_wait {
+            Code::WouldLockClientOut
+                .refusal(format!("this plan would lock the client `{name}` out"))
+        } else {
+            Code::ClientCannotConnect
+                .warning(format!("after this plan, the client `{name}` cannot connect"))
+        };
+        let gone = HintPremise::OtherGoal.when("if the application is gone");
+        finding.detail(why).help(remedy).help(gone.say("delete it from `clients`"))
     }
 
     pub(crate) fn how_to_issue(&self) -> Hint {

@@ -5,6 +5,10 @@ use crate::etcd_config::{SettingName, SettingValues};
 use crate::evidence::hosts::{Certificate, HostFacts};
 use crate::topology::TlsSide;
 
+/// Why a certificate is no login without [`Port::takes_users`].
+pub(crate) const TAKES_NO_USERS: &str =
+    "etcd takes a user from a certificate only with `--client-cert-auth`";
+
 /// The client port or the peer port of a member with certain settings.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Port<'a> {
@@ -85,6 +89,11 @@ impl<'a> Port<'a> {
     pub(crate) fn demands_certificate(self) -> bool {
         self.has_own_certificate()
             && (self.get("TRUSTED_CA_FILE").is_some() || self.is_on("CLIENT_CERT_AUTH"))
+    }
+
+    /// Whether etcd takes the common name of a caller's certificate for its user. A CA file alone does not do that.
+    pub(crate) fn takes_users(self) -> bool {
+        self.is_on("CLIENT_CERT_AUTH")
     }
 
     /// Returns the CAs that the port trusts, by its host's clock. `None`: it has no CA file, or that was not read.

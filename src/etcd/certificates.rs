@@ -39,9 +39,7 @@ const MAX_AGE: Duration = Duration::from_secs(60);
 impl Cluster {
     /// Returns the certificate that this client shows, followed by the CAs in its file.
     pub(crate) fn client_certificate(&self) -> Option<Certificate> {
-        let connector = self.connector();
-        let (own, following) = connector.tls.own.split_first()?;
-        Some(Certificate { following: following.to_vec(), ..own.clone() })
+        with_chain(&self.connector().tls.own)
     }
 
     /// Collects the certificates of a cluster. `took` is the duration of the last observation, and sets the
@@ -60,6 +58,9 @@ impl Cluster {
         let unseen = urls.filter(|url| url.is_https() && tls.handshakes.get(url).is_none());
         join_all(unseen.map(|url| self.fetch(url, wait))).await;
 
+        let mut clients = topology.iter().flat_map(|file| &file.clients);
+        let keeps_served = clients.any(|client| client.files.trust.is_some());
+
         let mut found = Certificates::default();
         let ca_file = path(self.settings.ca_file.as_ref());
         let named: Vec<_> = tls.authorities().into_iter().map(|ca| (ca, &*ca_file)).collect();
@@ -73,6 +74,8 @@ impl Cluster {
                             found.client_cas.extend(
                                 tls.handshakes.requests.of(url).map(|cas| (member.id, cas)),
                             );
+                            let served = with_chain(&chain).filter(|_| keeps_served);
+                            found.served.extend(served.map(|served| (member.id, served)));
                         } else if let Some(shown) = chain.first() {
                             add_lacks(&mut found, member, shown, topology);
                         }
@@ -165,6 +168,11 @@ pub(crate) fn fault_of_key_pair(certificate: &Path, key: &Path) -> Option<Findin
         .identity(certificate, key)
         .err()
         .filter(|why| !why.is(Code::UnsupportedPrivateKey))
+}
+
+fn with_chain(chain: &[Certificate]) -> Option<Certificate> {
+    let (own, following) = chain.split_first()?;
+    Some(Certificate { following: following.to_vec(), ..own.clone() })
 }
 
 /// The URLs at which a member may have shown a certificate.

@@ -55,7 +55,7 @@ impl Cluster {
 
     /// Finds out whether authentication is enabled, by logging in with an empty name. `AuthStatus` would crash
     /// every member that runs 3.4.
-    async fn has_authentication(&self) -> Option<bool> {
+    pub(crate) async fn has_authentication(&self) -> Option<bool> {
         let log_in = async |client: Client| {
             client.auth_client().authenticate(String::new(), String::new()).await
         };

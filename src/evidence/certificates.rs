@@ -35,6 +35,9 @@ pub struct Certificates {
     /// The subjects of the CAs from which each member asks its clients for a certificate.
     #[serde(rename = "clientCAs", skip_serializing_if = "is_default")]
     pub client_cas: BTreeMap<MemberId, Vec<String>>,
+    /// The server certificate of each member with its chain, if the file lists a client whose CAs are known.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) served: BTreeMap<MemberId, Certificate>,
     /// The members whose peer URL answers a handshake with an error instead of a certificate.
     #[serde(skip_serializing_if = "is_default")]
     pub unusable: BTreeMap<MemberId, Url>,

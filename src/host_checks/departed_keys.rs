@@ -5,6 +5,8 @@
 
 use std::collections::BTreeSet;
 
+use crate::base::finding::{Code, Finding};
+use crate::base::help::HintPremise;
 use crate::cluster::op::Op;
 use crate::etcd_config::SettingName;
 use crate::evidence::hosts::{MemberSite, MemberSites};
@@ -53,6 +55,24 @@ pub(crate) fn deletions(
     }
     all.retain(|deletion| !deletion.paths.is_empty());
     all
+}
+
+/// Takes the keys of `tls.admin` on the hosts that keep their members out of `deletions`, because etcdplan has no other
+/// login. That refuses any plan but a repair.
+pub(crate) fn keep_admin_keys(plan: &Plan, deletions: &mut Vec<KeyDeletion>) -> Option<Finding> {
+    deletions.extract_if(.., |it| !is_gone_afterwards(plan, it)).last()?;
+    let message = "without `tls.admin`, authentication would lock etcdplan out";
+    let finding = if plan.repairs_a_member() {
+        Code::KeysNotDeleted.warning(format!("{message}, so its keys stay"))
+    } else {
+        Code::WouldLockClientOut.refusal(message)
+    };
+    let other = "log in as a user with the `root` role: `connect.user`, or `connect.certFile` and `keyFile`";
+    Some(
+        finding
+            .help("keep `tls.admin: true` in the file")
+            .help(HintPremise::OtherGoal.when("to do without it").say(other)),
+    )
 }
 
 /// Returns the generated keys of the member that a step removes, or moves to another host.

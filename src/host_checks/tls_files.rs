@@ -99,6 +99,7 @@ fn findings(schedule: Schedule<'_>, new: &[MemberTls<'_>], writes: &[TlsWrite]) 
         issuer_rules::findings(cluster, writes, can_wait),
         rotation::findings(cluster, writes, hosts),
         trust_rules::findings(cluster, new, writes, can_wait),
+        rotation::distrusting_clients(cluster, writes, !is_repair(schedule.plan)),
         Vec::from_iter(cluster.ends_admin_login().filter(|_| !is_repair(schedule.plan))),
     ];
     let is_refusal = |finding: &Finding| finding.severity > Severity::Warning;

@@ -19,7 +19,7 @@ use crate::evidence::silence::Silence;
 use crate::plan::Plan;
 use crate::plan::caveats::Caveat;
 use crate::plan::purpose::PlanPurpose;
-use crate::topology::{Client, Hooks, OnFailedJoin, Policy, SecretDigests, SshAccess};
+use crate::topology::{Client, ClientFiles, Hooks, OnFailedJoin, Policy, SecretDigests, SshAccess};
 
 /// The features that a program must support to apply the plan. It must refuse a plan with a requirement that it does
 /// not know.
@@ -110,9 +110,9 @@ pub(crate) struct Requirements {
     /// The applications that must keep their access.
     #[serde(skip_serializing_if = "json::is_default")]
     pub(crate) clients: Vec<Client>,
-    /// The certificates of those applications as PEM, by name.
+    /// The public files of those applications, by name.
     #[serde(skip_serializing_if = "json::is_default")]
-    pub(crate) client_certificates: BTreeMap<String, String>,
+    pub(crate) client_files: BTreeMap<String, ClientFiles>,
     /// A certificate is also renewed if only time has made that due.
     #[serde(skip_serializing_if = "json::is_default")]
     pub(crate) renews_by_age: bool,
@@ -164,7 +164,8 @@ impl Plan {
             tls.certificates.clone_from(&self.requires.ca_certificates);
         }
         for client in &mut self.requires.clients {
-            client.pem = self.requires.client_certificates.get(&client.name).cloned();
+            client.files =
+                self.requires.client_files.get(&client.name).cloned().unwrap_or_default();
         }
         self.topology.clients.clone_from(&self.requires.clients);
         for entry in &mut self.topology.members {

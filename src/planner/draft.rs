@@ -159,7 +159,7 @@ impl PlanDraft {
                 .as_ref()
                 .map_or_default(|tls| tls.certificates.clone()),
             clients: self.topology.clients.clone(),
-            client_certificates: self.topology.client_certificates(),
+            client_files: self.topology.client_files(),
             only_renews: self.purpose() == PlanPurpose::Renewal,
             destroy: self.purpose() == PlanPurpose::Destroy,
             force_new_cluster: self.survivor().is_some(),

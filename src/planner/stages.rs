@@ -260,7 +260,7 @@ impl Planner<'_> {
         }
         draft.add(recording.evidence.certificates.warnings(&recording.live));
         for client in ListedClient::all(self.file) {
-            let unread = client.unlisted_issuer().filter(|_| draft.sites().is_none());
+            let unread = client.conflict_with_file().filter(|_| draft.sites().is_none());
             draft.add(
                 client
                     .standing(&recording.live, &recording.evidence.certificates)
@@ -276,7 +276,10 @@ impl Planner<'_> {
         let Recording { live, evidence } = self.recording;
         let Some(hosts) = evidence.hosts.as_ref().filter(|_| !draft.is_refused()) else { return };
         let pending = evidence.intent.as_ref().map_or_default(|it| it.delete_keys.as_slice());
-        let deletions = departed_keys::deletions(draft, hosts, pending);
+        let mut deletions = departed_keys::deletions(draft, hosts, pending);
+        if evidence.needs_admin_certificate {
+            draft.add(departed_keys::keep_admin_keys(draft, &mut deletions));
+        }
 
         if draft.steps.is_empty() && draft.has(Caveat::LeavesEarlierWork) {
             // Only an apply without a run can abandon that work.

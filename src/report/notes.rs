@@ -40,7 +40,7 @@ pub(super) fn summary(plan: &Plan, worst_problem: Option<&Finding>) -> Option<St
         let mut paths =
             plan.key_deletions().iter().filter(|it| is_of_member(it)).flat_map(|it| &it.paths);
         let outlook = if paths.any(|path| path.starts_with(ADMIN_FILES)) {
-            "The plan deletes the keys of `tls.admin`. With authentication on, etcdplan then needs `connect.user`."
+            "The plan only deletes the keys of `tls.admin`."
         } else {
             "The plan only deletes the keys that an unfinished apply has left."
         };

@@ -12,7 +12,7 @@ use crate::topology::extends::{self, ExtendsChain};
 use crate::topology::file::{Source, TopologyFile};
 use crate::topology::findings::TopologyFindings;
 use crate::topology::parse::{self, ParsedFile};
-use crate::topology::paths::{SharedFiles, certificates_at, folder_of};
+use crate::topology::paths::{SharedFiles, folder_of};
 use crate::topology::source::SourceText;
 use crate::topology::{
     Topology, api_version, deserialize, legacy_keys, paste_errors, short_forms,
@@ -151,7 +151,7 @@ fn load_chain(
         tls.read_certificates(folder, chain.files);
     }
     for client in &mut file.topology.clients {
-        client.pem = certificates_at(folder, &client.cert, chain.files);
+        client.read_files(folder, chain.files);
     }
     Ok(TopologyContents::Cluster(file))
 }

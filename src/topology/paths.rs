@@ -56,9 +56,16 @@ pub(super) fn certificates_at(
     path: &str,
     files: &mut dyn SharedFiles,
 ) -> Option<String> {
+    certificates_in(&text_at(folder, path, files)?)
+}
+
+pub(super) fn text_at(folder: &Path, path: &str, files: &mut dyn SharedFiles) -> Option<String> {
     let file = shortened(Path::new(""), &local_path(folder, path), files);
-    let bytes = files.read(&file, Input::Credentials).ok()?;
-    let mut blocks = pem::parse_many(&*decode(&bytes).text).ok()?;
+    Some(decode(&files.read(&file, Input::Credentials).ok()?).text.into_owned())
+}
+
+pub(super) fn certificates_in(text: &str) -> Option<String> {
+    let mut blocks = pem::parse_many(text).ok()?;
     blocks.retain(|block| block.tag() == "CERTIFICATE");
     (!blocks.is_empty()).then(|| pem::encode_many(&blocks))
 }

@@ -10,8 +10,9 @@ use crate::base::json::{self, is_default};
 use crate::base::text::sha256;
 use crate::base::url::Urls;
 use crate::topology::{
-    Client, Cluster, Connect, Driver, DriverKind, Exec, HostDefaults, Install, MemberSpec,
-    MinCanLose, OnFailedJoin, Policy, Process, Ssh, Tls, Topology, TopologyFile, ZoneSpread,
+    Client, ClientFiles, Cluster, Connect, Driver, DriverKind, Exec, HostDefaults, Install,
+    MemberSpec, MinCanLose, OnFailedJoin, Policy, Process, Ssh, Tls, Topology, TopologyFile,
+    ZoneSpread,
 };
 
 #[derive(Serialize)]
@@ -93,7 +94,7 @@ struct OtherPolicies<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     reboot_program: Option<Vec<String>>,
     #[serde(skip_serializing_if = "is_default")]
-    clients: Vec<(&'a Client, Option<&'a str>)>,
+    clients: Vec<(&'a Client, &'a ClientFiles)>,
 }
 
 impl Topology {
@@ -137,7 +138,7 @@ impl Topology {
             min_healthy_time: policy.min_healthy_time,
             backup_dir: policy.backup_dir.as_deref(),
             reboot_program: self.driver.reboot_program(),
-            clients: self.clients.iter().map(|client| (client, client.pem.as_deref())).collect(),
+            clients: self.clients.iter().map(|client| (client, &client.files)).collect(),
         };
         match &self.tls {
             Some(tls) => sha256_of(&(self.stored(), others, &self.hooks, &tls.certificates)),

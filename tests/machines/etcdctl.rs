@@ -59,6 +59,16 @@ pub(crate) fn story(_: &Layout) {
         .mentions(&["E0011", "apply -f bed.yaml"]);
     another_clusters_file_is_refused();
 
+    println!("== the connection breaks");
+    let watch = Run::start(&format!("etcdctl -f {TOPOLOGY} -- watch text --rev 1"));
+    wait_for("an event", || {
+        fs::read_to_string(desk().join("stdout")).unwrap().contains(TEXT).then_some(())
+    });
+    run(1, "kill -KILL $(ps -o ppid= -p $(ps -o sid= -C etcdctl))");
+    let ended = watch.finish();
+    ended.mentions(&["the command may have taken effect"]);
+    assert_eq!(ended.code, Some(1));
+
     println!("== hosts go down");
     cut(1);
     leader(&[2, 3]);
@@ -134,9 +144,10 @@ pub(crate) fn admin(_: &Layout) {
     assert!(!doctor().contains("23150"));
     etcdctl("user add h1 --no-password", 0);
     assert!(doctor().contains("23150"));
-    etcdctl("auth disable", 0);
 
     edit(|topology| topology["tls"]["admin"] = false.into());
+    apply("", 3).mentions(&["E0357", "authentication would lock etcdplan out"]);
+    etcdctl("auth disable", 0);
     plan("", 0).mentions(&["etcdplan-admin", "is deleted last"]);
     apply("", 0);
     assert_eq!([1, 2, 3].map(|host| run(host, ADMIN_KEYS)), [""; 3]);

@@ -15,7 +15,7 @@ use crate::base::version::Version;
 use crate::cluster::action::Action;
 use crate::cluster::member::{ClusterId, MemberId};
 use crate::cluster::observation::{LiveMember, Observation};
-use crate::etcd::{Cluster, Lock, LockAttempt, lock_holder, lock_machine};
+use crate::etcd::{Cluster, Lock, LockAttempt, Settings, lock_holder, lock_machine};
 use crate::evidence::certificates::Certificates;
 use crate::evidence::comparison::{Comparison, Verification};
 use crate::evidence::databases::Databases;
@@ -26,6 +26,7 @@ use crate::evidence::peer_certificates::PeerIssuers;
 use crate::evidence::process::ProcessCounters;
 use crate::evidence::silence::Silence;
 use crate::evidence::v2::V2KeysReport;
+use crate::plan::start_settings::tls_defaults::ADMIN_FILES;
 use crate::topology::Topology;
 
 impl Clock for Cluster {
@@ -118,6 +119,13 @@ impl Etcd for Cluster {
 
     async fn features(&self, live: &Observation, to: Version) -> Features {
         self.features(live, to).await
+    }
+
+    async fn needs_admin_certificate(&self) -> bool {
+        let Settings { user, cert_file, .. } = self.settings();
+        user.is_none()
+            && cert_file.as_ref().is_some_and(|path| path.to_string_lossy().contains(ADMIN_FILES))
+            && self.has_authentication().await != Some(false)
     }
 
     async fn v2_keys(&self, live: &Observation) -> Vec<V2KeysReport> {

@@ -15,9 +15,7 @@ use crate::etcd::PemFiles;
 use crate::evidence::hosts::Certificate;
 use crate::report::code;
 use crate::supplies::issue::new_key;
-
-/// How a file of CAs that `issue` may replace begins. The cluster's name follows. Readers of PEM skip that line.
-const WRITTEN_BY_ISSUE: &str = "# Written by `etcdplan issue` for the cluster ";
+use crate::topology::WRITTEN_BY_ISSUE;
 
 pub(super) struct ApplicationFiles {
     folder: PathBuf,

@@ -6,9 +6,9 @@ use super::PreflightChecker;
 use super::access::MemberAt;
 use crate::access::callers::gained;
 use crate::access::clients::{Admission, ListedClient};
-use crate::access::port::CaSource;
+use crate::access::port::{CaSource, TAKES_NO_USERS};
 use crate::base::finding::{Code, Finding};
-use crate::base::help::HintPremise;
+use crate::base::help::Hint;
 use crate::base::text::listed;
 use crate::base::url::Urls;
 use crate::cluster::member::{Health, Name};
@@ -42,7 +42,9 @@ impl PreflightChecker<'_> {
             starts.chain(joint_restarts.iter().filter_map(|it| self.by_loading(it))).collect();
 
         let judge = |client: ListedClient<'_>| match &client.certificate {
-            Some(own) => lockout(&client, own, &changes),
+            Some(own) => {
+                lockout(&client, own, &changes).or_else(|| lost_login(&client, own, &changes))
+            }
             None => unjudged(&client, &changes),
         };
         ListedClient::all(&self.plan.topology).filter_map(judge).collect()
@@ -86,6 +88,15 @@ impl PortChange<'_> {
             .map(str::to_owned)
     }
 
+    /// Whether a certificate that gets in now is no longer taken for its user afterwards.
+    fn ends_login(&self, own: &Certificate) -> bool {
+        let logs_in = |(member, urls): &Moment<'_>| {
+            let port = member.port(TlsSide::Clients);
+            port.takes_users() && Admission::at(port, urls, own).exclusion().is_none()
+        };
+        self.before.iter().any(logs_in) && !logs_in(&self.after)
+    }
+
     fn locks_anybody_out(&self) -> bool {
         let after = (self.after.0.port(TlsSide::Clients), self.after.1);
         self.before
@@ -105,22 +116,25 @@ fn lockout(
     changes: &[PortChange<'_>],
 ) -> Option<Finding> {
     let losses: Vec<_> = changes.iter().filter_map(|it| Some((it, it.locks_out(own)?))).collect();
-    let (name, path, (_, why)) = (&client.entry.name, &client.entry.cert, losses.first()?);
+    let (path, (_, why)) = (&client.entry.cert, losses.first()?);
     let members = listed(losses.iter().map(|(it, _)| it.member).collect::<BTreeSet<_>>());
-    let finding = if losses.iter().any(|(change, _)| change.can_wait()) {
-        Code::WouldLockClientOut.refusal(format!("this plan would lock the client `{name}` out"))
-    } else {
-        Code::ClientCannotConnect
-            .warning(format!("after this plan, the client `{name}` cannot connect"))
-    };
-    let gone =
-        HintPremise::OtherGoal.when("if the application is gone").say("delete it from `clients`");
-    Some(
-        finding
-            .detail(format!("{members} would reject `{path}`: {why}"))
-            .help(client.how_to_issue())
-            .help(gone),
-    )
+    let can_wait = losses.iter().any(|(change, _)| change.can_wait());
+    let why = format!("{members} would reject `{path}`: {why}");
+    Some(client.lockout(can_wait, why, client.how_to_issue()))
+}
+
+/// A client whose certificate has a common name is taken to log in by it.
+fn lost_login(
+    client: &ListedClient<'_>,
+    own: &Certificate,
+    changes: &[PortChange<'_>],
+) -> Option<Finding> {
+    let user = own.subject.common_name()?;
+    let losses: Vec<_> = changes.iter().filter(|change| change.ends_login(own)).collect();
+    let members = listed(losses.iter().map(|it| it.member).collect::<BTreeSet<_>>());
+    let why = format!("it could not log in to {members} as `{user}`: {TAKES_NO_USERS}");
+    let remedy = Hint::new("set `ETCD_CLIENT_CERT_AUTH: \"true\"` in `host.env`");
+    (!losses.is_empty()).then(|| client.lockout(losses.iter().any(|it| it.can_wait()), why, remedy))
 }
 
 /// A client without a certificate may be among those who lose access.

@@ -3,9 +3,10 @@
 use super::fixture::Bed;
 use super::tls_section::{DAY, NOW, assert_says, root, shown};
 use crate::access::fixture::{Issued, dated, leaf, parsed};
+use crate::base::finding::Code;
 use crate::evidence::hosts::{FileState, TlsWrite};
 use crate::evidence::unread_keys::UnreadKeys;
-use crate::host_checks::departed_keys::deletions;
+use crate::host_checks::departed_keys::{deletions, keep_admin_keys};
 use crate::plan::Plan;
 use crate::plan::start_settings::tls_defaults::admin_paths;
 use crate::planner::procedures::certificate_repair;
@@ -93,5 +94,21 @@ fn its_key_goes_with_its_member_or_its_line() {
         bed.set_tls(admin, &[&[&own]]);
         let all = deletions(&bed.planned(), &bed.hosts, &[]);
         assert_eq!(all.iter().map(|it| &it.host).collect::<Vec<_>>(), hosts, "{wanted} {admin}");
+    }
+}
+
+#[test]
+fn its_keys_stay_while_they_are_the_only_login() {
+    let own = root("own");
+    for (is_repair, code) in [(false, Code::WouldLockClientOut), (true, Code::KeysNotDeleted)] {
+        let mut bed = Bed::with_tls("m1 m2 m4", &[&own]);
+        bed.give_admin(&own, 300);
+        if is_repair {
+            bed.kill(3);
+        }
+        let plan = bed.planned();
+        let mut all = deletions(&plan, &bed.hosts, &[]);
+        assert!(keep_admin_keys(&plan, &mut all).unwrap().is(code));
+        assert!(all.iter().all(|it| it.host == "10.0.0.3"));
     }
 }

@@ -3,19 +3,25 @@
 use super::fixture::{Bed, codes};
 use super::tls_section::{CA, DAY, NOW, assert_says, root, shown};
 use crate::access::clients::ListedClient;
-use crate::access::fixture::{Issued, dated, leaf};
+use crate::access::fixture::{Issued, dated, leaf, parsed};
 use crate::base::amount::date;
 use crate::base::json;
 use crate::evidence::certificates::Certificates;
 use crate::evidence::hosts::ConnectedClient;
 use crate::plan::Plan;
-use crate::topology::Client;
+use crate::topology::clients::{Client, ClientFiles, ClientTrust};
 
 impl Bed {
     fn list_client(&mut self, ca: &Issued, expires: i64) {
         let pem = Issued::new(dated(leaf("ada", &[]), NOW - 9 * DAY, expires), Some(ca)).pem;
+        let files = ClientFiles { certificate: Some(pem), trust: None };
         self.topology.clients =
-            vec![Client { name: "app".into(), cert: "pki/app.crt".into(), pem: Some(pem) }];
+            vec![Client { name: "app".into(), cert: "pki/app.crt".into(), files }];
+    }
+
+    fn let_client_trust(&mut self, cas: &[&Issued]) {
+        let pem = cas.iter().map(|ca| ca.pem.as_str()).collect();
+        self.topology.clients[0].files.trust = Some(ClientTrust { path: "pki/ca.crt".into(), pem });
     }
 
     /// The members trust both CAs, and the file drops the `old` one.
@@ -39,7 +45,7 @@ fn the_last_stage_of_a_rotation_waits_for_a_listed_client() {
     );
     bed.assert_refuses("E0357", "app --out pki --user ada");
 
-    bed.topology.clients[0].pem = None;
+    bed.topology.clients[0].files.certificate = None;
     bed.assert_refuses("E0357", "cannot read a certificate from pki/app.crt");
 
     // One that is locked out already blocks nothing.
@@ -54,6 +60,40 @@ fn the_last_stage_of_a_rotation_waits_for_a_listed_client() {
             bed.topology.clients
         );
     }
+}
+
+#[test]
+fn the_second_stage_waits_until_a_listed_client_trusts_the_new_ca() {
+    let (old, new) = (root("old"), root("new"));
+    let mut bed = Bed::with_tls("m1 m2 m3", &[&old]);
+    bed.list_client(&old, NOW + 99 * DAY);
+    bed.let_client_trust(&[&old]);
+    bed.set_tls("", &[&[&old], &[&new]]);
+    bed.apply_trust();
+
+    bed.set_tls("", &[&[&new], &[&old]]);
+    bed.assert_refuses("E0357", "pki/ca.crt lacks the CA CN=new");
+    bed.assert_refuses("E0357", "app --out pki");
+
+    // One that is locked out already blocks nothing.
+    for cas in [&[&old, &new][..], &[&root("other")]] {
+        bed.let_client_trust(cas);
+        let plan = bed.planned();
+        assert!(plan.applyable && plan.changes_tls_files(), "{}", shown(&plan));
+    }
+}
+
+#[test]
+fn a_client_keeps_its_login_by_a_common_name() {
+    let own = root("own");
+    let mut bed = Bed::with_tls("m1 m2 m3", &[&own]);
+    (1..=3).for_each(|host| bed.store(host, "ETCD_CLIENT_CERT_AUTH", "true"));
+    bed.ask_for("ETCD_CLIENT_CERT_AUTH", "false");
+    bed.topology.policy.allow_weaker_tls = true;
+    assert!(bed.planned().applyable, "{}", shown(&bed.planned()));
+
+    bed.list_client(&own, NOW + 99 * DAY);
+    bed.assert_refuses("E0357", "could not log in to m1, m2 and m3 as ada");
 }
 
 #[test]
@@ -104,6 +144,22 @@ fn a_handshake_shows_whether_a_client_can_connect() {
         let standing = ListedClient::all(&bed.topology).next().unwrap().standing(&bed.live, &seen);
         assert_eq!(codes(standing.warning.as_slice()), expected, "{days} {asked:?}");
         assert_eq!(standing.can_connect, expected != "W0357");
+    }
+}
+
+#[test]
+fn a_handshake_shows_whether_a_client_trusts_the_members() {
+    let (old, new) = (root("old"), root("new"));
+    let mut bed = Bed::with_tls("m1 m2 m3", &[&new]);
+    bed.live.observed_at = date(NOW);
+    bed.list_client(&new, NOW + 99 * DAY);
+    let mut seen = Certificates::default();
+    let served = Issued::new(leaf("m1", &[]), Some(&new));
+    seen.served.insert(bed.live.members[0].id, parsed(&[&served]));
+    for (cas, can_connect) in [(&[&old][..], false), (&[&old, &new], true)] {
+        bed.let_client_trust(cas);
+        let standing = ListedClient::all(&bed.topology).next().unwrap().standing(&bed.live, &seen);
+        assert_eq!(standing.can_connect, can_connect);
     }
 }
 

@@ -2,11 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use crate::access::port::Port;
+use crate::access::port::TAKES_NO_USERS;
 use crate::base::finding::{Code, Finding};
 use crate::base::help::HintPremise;
 use crate::base::text::listed;
-use crate::etcd_config::SettingName;
 use crate::evidence::hosts::{
     CertificateSubject, CertifiedKey, NewCertificate, TlsContent, TlsWrite,
 };
@@ -17,7 +16,6 @@ use crate::plan::start_settings::tls_defaults::admin_paths;
 use crate::topology::TlsSide;
 
 const ROOT: &str = "root";
-const NEEDS_FLAG: &str = "etcd takes a user from a certificate only with `--client-cert-auth`";
 
 impl ClusterTls<'_> {
     /// Returns the certificate that the file asks for, unless the member's host has it.
@@ -65,8 +63,8 @@ impl ClusterTls<'_> {
     /// Refuses settings with which a member would no longer take `root` from the certificate.
     pub(super) fn ends_admin_login(&self) -> Option<Finding> {
         let ends = |member: &&MemberTls<'_>| {
-            takes_users(member.present_port(TlsSide::Clients))
-                && !takes_users(member.next_port(TlsSide::Clients))
+            member.present_port(TlsSide::Clients).takes_users()
+                && !member.next_port(TlsSide::Clients).takes_users()
         };
         let members: Vec<_> = self.members.iter().filter(ends).map(MemberTls::name).collect();
         (self.tls.admin && !members.is_empty()).then(|| {
@@ -75,7 +73,7 @@ impl ClusterTls<'_> {
                     "the certificate of `tls.admin` would be no login on {}",
                     listed(members)
                 ))
-                .detail(NEEDS_FLAG)
+                .detail(TAKES_NO_USERS)
                 .help("set `ETCD_CLIENT_CERT_AUTH: \"true\"` in `host.env`")
                 .help(
                     HintPremise::OtherGoal
@@ -88,7 +86,7 @@ impl ClusterTls<'_> {
     pub(super) fn ignored_admin(&self, writes: &[TlsWrite]) -> Option<Finding> {
         let ignores = |member: &&MemberTls<'_>| {
             writes.iter().any(|write| member.owns(write) && write.adds_admin())
-                && !takes_users(member.next_port(TlsSide::Clients))
+                && !member.next_port(TlsSide::Clients).takes_users()
         };
         let members: Vec<_> = self.members.iter().filter(ignores).map(MemberTls::name).collect();
         let help = "before you turn authentication on, set `ETCD_CLIENT_CERT_AUTH: \"true\"` in `host.env`";
@@ -98,12 +96,8 @@ impl ClusterTls<'_> {
                     "the certificate of `tls.admin` is no login on {}",
                     listed(members)
                 ))
-                .detail(NEEDS_FLAG)
+                .detail(TAKES_NO_USERS)
                 .help(HintPremise::Later.say(help))
         })
     }
-}
-
-fn takes_users(port: Port<'_>) -> bool {
-    port.get("CLIENT_CERT_AUTH").is_some_and(SettingName::is_true)
 }

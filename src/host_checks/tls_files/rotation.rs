@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 
 use crate::access::chain::{KeyPurpose, Trust};
+use crate::access::clients::ListedClient;
 use crate::access::port::Port;
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{HintPremise, HintTask};
@@ -34,6 +35,32 @@ pub(super) fn findings(
         findings.extend(change.what_clients_need().filter(|_| side == TlsSide::Clients));
     }
     findings
+}
+
+/// Reports the listed clients that accept a member's server certificate now, and would reject the new ones.
+pub(super) fn distrusting_clients(
+    cluster: &ClusterTls<'_>,
+    writes: &[TlsWrite],
+    can_wait: bool,
+) -> Vec<Finding> {
+    let side = TlsSide::Clients;
+    let is_served = |write: &TlsWrite| {
+        write.sides.contains(&side) && write.certificate().is_some_and(|it| it.is_for_servers)
+    };
+    if !writes.iter().any(is_served) {
+        return Vec::new();
+    }
+
+    let judge = |client: ListedClient<'_>| {
+        let why = client.distrust_of_issuer(&cluster.authorities.of(side).issuer)?;
+        let ports = cluster.peers().map(|member| member.present_port(side));
+        let mut served = ports.filter_map(|port| port.certificate(KeyPurpose::Server));
+        let why = format!("it would reject the members' new certificates: {why}");
+        served
+            .any(|file| client.trusts(file.content))
+            .then(|| client.lockout(can_wait, why, client.how_to_issue()))
+    };
+    ListedClient::all(cluster.topology).filter_map(judge).collect()
 }
 
 /// Refuses https URLs while a member runs without the certificates for them. Each member dials all of its peers.

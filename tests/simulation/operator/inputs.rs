@@ -127,7 +127,7 @@ fn load_with(file: &File, site: &Site, driver: &str) -> Topology {
         tls.certificates = files.map(|it| (it.path(), it.to_pem())).collect();
     }
     for client in &mut topology.clients {
-        client.pem = file.tls.client.map(|ca| ca.application().to_owned());
+        client.files.certificate = file.tls.client.map(|ca| ca.application().to_owned());
     }
     topology
 }

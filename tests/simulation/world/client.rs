@@ -283,6 +283,10 @@ impl Etcd for Client {
         Features::default()
     }
 
+    async fn needs_admin_certificate(&self) -> bool {
+        false
+    }
+
     async fn v2_keys(&self, _: &Observation) -> Vec<V2KeysReport> {
         Vec::new()
     }
