@@ -164,8 +164,7 @@ impl Url {
 
     /// Whether the host is localhost or any other loopback address.
     pub(crate) fn is_loopback(&self) -> bool {
-        self.is_localhost()
-            || self.canonical_host().parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback())
+        is_loopback(&self.canonical_host())
     }
 
     /// Whether the host is a name that etcd cannot listen on, which is any name but `localhost`.
@@ -214,6 +213,11 @@ pub(crate) fn canonical_host(host: &str) -> String {
 pub(crate) fn is_localhost(host: &str) -> bool {
     matches!(host, "127.0.0.1" | "127.0.1.1" | "::1" | "ip6-localhost" | "ip6-loopback")
         || host.split('.').any(|label| matches!(label, "localhost" | "localhost4" | "localhost6"))
+}
+
+/// Whether a canonical host is localhost or any other loopback address.
+pub(crate) fn is_loopback(host: &str) -> bool {
+    is_localhost(host) || host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback())
 }
 
 fn is_name(text: &str) -> bool {

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use crate::base::amount::{now, seconds};
 use crate::base::finding::{Code, Finding};
 use crate::base::local_path::{HOME, local_path};
+use crate::base::url::is_loopback;
 use crate::cli::args::{InitArgs, address};
 use crate::cli::console::Console;
 use crate::cli::{Exit, default_file, file, hosts};
@@ -104,6 +105,12 @@ fn addresses(typed: &[String]) -> Result<Vec<String>, Finding> {
             return Err(error.help("give each member a host of its own"));
         }
         all.push(host);
+    }
+
+    let local = all.iter().find(|host| is_loopback(host));
+    if let Some(local) = local.filter(|_| !all.iter().all(|host| is_loopback(host))) {
+        let error = Code::Usage.error(format!("the other hosts cannot reach {}", code(local)));
+        return Err(error.help("name that host by an address of its network"));
     }
 
     let count = all.len();
