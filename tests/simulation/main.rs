@@ -48,7 +48,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Mutex;
-use std::{env, fs, thread};
+use std::{env, fs, iter, thread};
 
 use coverage::Coverage;
 use laws::Breach;
@@ -81,35 +81,38 @@ fn transcript(story: &Story) -> String {
 ///
 /// `TRANSCRIPTS=FOLDER` saves what happened in each life, with the ids of its plans, to compare two builds.
 fn simulate(seeds: impl Iterator<Item = u64> + Send) -> Coverage {
-    let (seeds, found) =
-        (Mutex::new(seeds), Mutex::new((Coverage::default(), BTreeMap::<Breach, Vec<u64>>::new())));
+    let found = Mutex::new((Coverage::default(), BTreeMap::<Breach, Vec<u64>>::new()));
     let folder = env::var_os("TRANSCRIPTS").map(PathBuf::from);
-    let next = || seeds.lock().unwrap().next();
-    let work = || {
-        while let Some(seed) = next() {
-            let (story, errands) = generator::life(seed);
-            let Life { judge, transcript, .. } = live(&story, folder.as_ref().map(|_| Vec::new()));
-            if let Some((folder, lines)) = folder.as_ref().zip(transcript) {
-                let text = [lines, judge.plan_ids].concat().join("\n");
-                fs::write(folder.join(seed.to_string()), text).unwrap();
-            }
-            let (coverage, breaches) = &mut *found.lock().unwrap();
-            coverage.add(&judge.coverage);
-            coverage.count_errands(&errands);
-            if let Some(breach) = judge.breach {
-                // A long run shows its breaches early.
-                println!("SEEDS={seed}..{}: {breach}", seed + 1);
-                breaches.entry(breach).or_default().push(seed);
-            }
+    on_all_cores(seeds, |seed| {
+        let (story, errands) = generator::life(seed);
+        let Life { judge, transcript, .. } = live(&story, folder.as_ref().map(|_| Vec::new()));
+        if let Some((folder, lines)) = folder.as_ref().zip(transcript) {
+            let text = [lines, judge.plan_ids].concat().join("\n");
+            fs::write(folder.join(seed.to_string()), text).unwrap();
         }
-    };
-    thread::scope(|scope| {
-        (0..thread::available_parallelism().unwrap().get()).for_each(|_| drop(scope.spawn(work)));
+        let (coverage, breaches) = &mut *found.lock().unwrap();
+        coverage.add(&judge.coverage);
+        coverage.count_errands(&errands);
+        if let Some(breach) = judge.breach {
+            // A long run shows its breaches early.
+            println!("SEEDS={seed}..{}: {breach}", seed + 1);
+            breaches.entry(breach).or_default().push(seed);
+        }
     });
     let (coverage, breaches) = found.into_inner().unwrap();
     let reports: Vec<_> = breaches.iter().map(|(breach, seeds)| report(breach, seeds)).collect();
     assert!(reports.is_empty(), "\n{}", reports.join("\n\n"));
     coverage
+}
+
+fn on_all_cores<T>(items: impl Iterator<Item = T> + Send, work: impl Fn(T) + Sync) {
+    let items = Mutex::new(items);
+    let next = || items.lock().unwrap().next();
+    thread::scope(|scope| {
+        for _ in 0..thread::available_parallelism().unwrap().get() {
+            scope.spawn(|| iter::from_fn(next).for_each(&work));
+        }
+    });
 }
 
 fn report(breach: &Breach, seeds: &[u64]) -> String {
@@ -164,16 +167,19 @@ fn many_lives_keep_the_laws() {
 #[test]
 fn stories_keep_the_laws() {
     let other = env::var("STORY").ok().map(|file| fs::read_to_string(file).unwrap());
-    let mut reports = Vec::new();
-    for text in other.as_deref().unwrap_or(include_str!("stories.txt")).trim().split("\n\n") {
+    let reports = Mutex::new(Vec::new());
+    let texts = other.as_deref().unwrap_or(include_str!("stories.txt")).trim().split("\n\n");
+    on_all_cores(texts, |text| {
         let story: Story = text.parse().unwrap_or_else(|why| panic!("{why}:\n{text}"));
         if other.is_some() {
             println!("{}", transcript(&story));
         }
         if let Some(breach) = live(&story, None).judge.breach {
-            reports.push(format!("{breach}\n{text}\n\nWhat happened:\n{}", transcript(&story)));
+            let report = format!("{breach}\n{text}\n\nWhat happened:\n{}", transcript(&story));
+            reports.lock().unwrap().push(report);
         }
-    }
+    });
+    let reports = reports.into_inner().unwrap();
     assert!(reports.is_empty(), "\n{}", reports.join("\n\n"));
 }
 
