@@ -62,7 +62,7 @@ use ssh::{OnProgress, SshDriver};
 pub(crate) use script::Script;
 pub(crate) use ssh::CopyProgress;
 pub(crate) use ssh::{ClusterIdentity, EtcdctlHosts, EtcdctlInput, RunningEtcdctl};
-pub(crate) use ssh::{Dialer, DiscoveredCluster, DiscoveredRoute, SshGateway, needs_credentials};
+pub(crate) use ssh::{Dialer, DiscoveredCluster, SshGateway, needs_credentials};
 pub(crate) use subprocess::{PASSWORD_VARIABLES, without_password};
 
 /// The machines of a topology, and how they are reached.

@@ -66,7 +66,6 @@ use crate::evidence::links::BrokenLink;
 use crate::evidence::process::ProcessCounters;
 use crate::evidence::silence::Silence;
 
-pub(crate) use alarms::MemberAlarm;
 pub(crate) use backup::backup_source;
 pub(crate) use certificates::fault_of_key_pair;
 pub(crate) use connection_settings::{Password, Settings};

@@ -32,6 +32,8 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::base::url::Urls;
+
 pub(crate) use compose::container::ContainerRuntimeOptions;
 pub(crate) use compose::{ComposeProject, ComposeService};
 pub(crate) use container::existing::ContainerCommand;
@@ -195,4 +197,9 @@ fn verify_faults(
         Some(new) => Err(HostConfigError::new(&new.file, format!("after the edit, {}", new.why))),
         None => Ok(()),
     }
+}
+
+/// Parses the comma-separated URLs in a setting.
+pub(crate) fn urls(values: &SettingValues, key: &SettingName) -> Urls {
+    Urls::from_setting(values.get(key).map_or("", String::as_str))
 }

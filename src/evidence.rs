@@ -1,13 +1,15 @@
 //! What was seen besides the member list: data, certificates, hosts, and the record of an unfinished apply.
 //!
-//! [`recording::Recording`] joins an observation with all of its evidence. Only [`debug_log`] does I/O.
+//! [`recording::Recording`] joins an observation with all of its evidence.
 
+pub(crate) mod alarms;
 pub(crate) mod certificates;
 pub(crate) mod closed_listeners;
 pub(crate) mod comparison;
 pub(crate) mod databases;
 pub(crate) mod debug_log;
 pub(crate) mod default_ids;
+pub(crate) mod discovered_route;
 pub(crate) mod disks;
 pub(crate) mod etcd_log;
 pub(crate) mod examination;

@@ -27,6 +27,7 @@ mod host_effects;
 pub(crate) mod html;
 pub(crate) mod init;
 pub(crate) mod integrations;
+pub(crate) mod journal_line;
 pub(crate) mod markdown;
 mod members;
 mod new_hosts;

@@ -4,8 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::access::port::Port;
 use crate::base::url::{Url, UrlSet, Urls};
-use crate::etcd_config::SettingName;
-use crate::plan::start_settings::urls;
+use crate::etcd_config::{SettingName, urls};
 use crate::topology::TlsSide;
 
 pub(crate) const HTTP_LISTENERS: SettingName = SettingName::named("ETCD_LISTEN_CLIENT_HTTP_URLS");

@@ -25,6 +25,7 @@ use crate::cluster::action::Action;
 use crate::cluster::member::{ClusterId, Name};
 use crate::cluster::op::Op;
 use crate::plan::Plan;
+use crate::report::journal_line::{JournalLineKind, ParsedJournalLine};
 
 const DEFERRED: &str = "deferred.json";
 
@@ -98,31 +99,6 @@ struct JournalRemark {
     /// Whether this remark reports that the check after the last step failed.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     falls_short: bool,
-}
-
-/// A line of a journal, as `show` prints it.
-#[derive(Debug)]
-pub(crate) struct ParsedJournalLine {
-    pub(crate) at: String,
-    pub(crate) text: String,
-    /// The plan that the line holds, as JSON.
-    pub(crate) plan: Option<String>,
-    pub(crate) kind: JournalLineKind,
-}
-
-/// The kind of event that a journal line records.
-#[derive(Debug)]
-pub(crate) enum JournalLineKind {
-    Begin {
-        by: String,
-    },
-    Act(Box<Action>),
-    /// The end of a run, with the code of its first finding, if any.
-    End {
-        code: Option<String>,
-    },
-    Shortfall,
-    Other,
 }
 
 impl Journal {
@@ -215,31 +191,28 @@ impl JournalEntry {
     }
 }
 
-impl ParsedJournalLine {
-    /// Parses a journal line. Returns `None` if it is damaged or has an unknown format.
-    pub(crate) fn read(line: &str) -> Option<Self> {
-        if let Ok(JournalRemark { at, text, falls_short }) = json::read(line) {
-            let kind =
-                if falls_short { JournalLineKind::Shortfall } else { JournalLineKind::Other };
-            return Some(Self { at, text, plan: None, kind });
-        }
-
-        let JournalEntry { at, fact } = json::read(line).ok()?;
-        // Unlike `serde_json::Map`, this keeps the order of the fields, on which a plan's id depends.
-        let beginning = serde_json::from_str::<JournalBeginLine<serde_yaml::Mapping>>(line).ok();
-        let plan = beginning.map(|JournalBeginLine { begin: (_, plan), .. }| json::write(&plan));
-
-        let text = fact.to_string();
-        let kind = match fact {
-            Fact::Begin(by, _) => JournalLineKind::Begin { by },
-            Fact::Act(action) => JournalLineKind::Act(action.into()),
-            Fact::End(findings) => JournalLineKind::End {
-                code: findings.first().map(|finding| finding.code.to_string()),
-            },
-            Fact::Script(_) | Fact::Answer(_) => JournalLineKind::Other,
-        };
-        Some(Self { at, text, plan, kind })
+/// Parses a journal line. Returns `None` if it is damaged or has an unknown format.
+pub(crate) fn parse_line(line: &str) -> Option<ParsedJournalLine> {
+    if let Ok(JournalRemark { at, text, falls_short }) = json::read(line) {
+        let kind = if falls_short { JournalLineKind::Shortfall } else { JournalLineKind::Other };
+        return Some(ParsedJournalLine { at, text, plan: None, kind });
     }
+
+    let JournalEntry { at, fact } = json::read(line).ok()?;
+    // Unlike `serde_json::Map`, this keeps the order of the fields, on which a plan's id depends.
+    let beginning = serde_json::from_str::<JournalBeginLine<serde_yaml::Mapping>>(line).ok();
+    let plan = beginning.map(|JournalBeginLine { begin: (_, plan), .. }| json::write(&plan));
+
+    let text = fact.to_string();
+    let kind = match fact {
+        Fact::Begin(by, _) => JournalLineKind::Begin { by },
+        Fact::Act(action) => JournalLineKind::Act(action.into()),
+        Fact::End(findings) => {
+            JournalLineKind::End { code: findings.first().map(|finding| finding.code.to_string()) }
+        }
+        Fact::Script(_) | Fact::Answer(_) => JournalLineKind::Other,
+    };
+    Some(ParsedJournalLine { at, text, plan, kind })
 }
 
 impl fmt::Display for Fact {

@@ -12,7 +12,7 @@ use crate::cli::console::Console;
 use crate::cli::hosts::{self, HostSource};
 use crate::cli::{Exit, args, block_on, file};
 use crate::cluster::observation::Observation;
-use crate::drivers::DiscoveredRoute;
+use crate::evidence::discovered_route::DiscoveredRoute;
 use crate::evidence::hosts::MemberSites;
 use crate::evidence::recording::Recording;
 use crate::evidence::settings_record::SettingsRecord;

@@ -18,8 +18,9 @@ use crate::base::local_path::local_path;
 use crate::base::url::{Url, Urls};
 use crate::cli::console::Console;
 use crate::cli::file::{self, LoadedTopology};
-use crate::drivers::{DiscoveredCluster, DiscoveredRoute, SshGateway, needs_credentials};
+use crate::drivers::{DiscoveredCluster, SshGateway, needs_credentials};
 use crate::etcd::{Cluster, Password, PemFiles, Settings};
+use crate::evidence::discovered_route::DiscoveredRoute;
 use crate::topology::{Connect, SshAccess};
 
 pub(super) use overrides::Overrides;

@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf, absolute};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 
-use crate::backend::journal::ParsedJournalLine;
+use crate::backend::journal;
 use crate::base::finding::{Code, Finding};
 use crate::base::input::{Decoded, Input, decode};
 use crate::base::json;
@@ -24,6 +24,7 @@ use crate::evidence::recording::Recording;
 use crate::evidence::secret_values::{self, Secrets};
 use crate::format1;
 use crate::plan::Plan;
+use crate::report::journal_line::ParsedJournalLine;
 use crate::report::{PlanView, pasteable_commands};
 use crate::topology::{self, Driver, SharedFiles, Topology, TopologyContents, TopologyFile};
 
@@ -282,7 +283,7 @@ pub(super) fn journal(path: &Path) -> Result<ParsedJournal, Finding> {
     let bytes = read(path, Input::Document)?;
     let text = decode(&bytes).text;
     for (line, number) in text.lines().zip(1..).filter(|(line, _)| !line.trim().is_empty()) {
-        match ParsedJournalLine::read(line).or_else(|| format1::journal_line(line)) {
+        match journal::parse_line(line).or_else(|| format1::journal_line(line)) {
             Some(line) => journal.lines.push(line),
             None if journal.unreadable.len() == MOST_FOREIGN_LINES => {
                 return Err(unreadable(path, &"it is not a journal"));

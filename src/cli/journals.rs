@@ -2,9 +2,10 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::backend::journal::{self, JournalLineKind};
+use crate::backend::journal;
 use crate::base::finding::{Code, Finding};
 use crate::cli::file::{self, unreadable};
+use crate::report::journal_line::JournalLineKind;
 use crate::report::runs::{PastRun, RunResult};
 use crate::storage::entries;
 

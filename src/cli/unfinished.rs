@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::path::Path;
 
-use crate::backend::journal::{self, JournalLineKind};
+use crate::backend::journal;
 use crate::base::finding::{Code, Finding, Severity};
 use crate::base::input::{Input, decode};
 use crate::cli::file::{self, LoadedTopology};
@@ -17,6 +17,7 @@ use crate::evidence::hosts::MemberSites;
 use crate::plan::Plan;
 use crate::planner::unfinished::UnfinishedWork;
 use crate::report::ClusterStatus;
+use crate::report::journal_line::JournalLineKind;
 use crate::report::runs::{action_line, change};
 
 /// Collects the evidence of an unfinished apply from a cluster that answers.

@@ -5,9 +5,8 @@ use crate::base::finding::{Code, Finding};
 use crate::base::url::Url;
 use crate::cluster::member::Health;
 use crate::cluster::observation::{LiveMember, Observation};
-use crate::etcd_config::{SettingName, SettingValues, UnsupportedSetting};
+use crate::etcd_config::{SettingName, SettingValues, UnsupportedSetting, urls};
 use crate::evidence::hosts::{HostFacts, MemberSites};
-use crate::plan::start_settings::urls;
 
 /// The settings that clients notice, each with etcd's default. `differing_settings.rs` compares the limits of a request.
 const CLIENT_FACING: [(&str, &str); 11] = [

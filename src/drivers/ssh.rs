@@ -51,7 +51,7 @@ use script_runner::SshClient;
 use transfer::DigestCache;
 
 pub(crate) use dialer::Dialer;
-pub(crate) use etcd_access::{DiscoveredCluster, DiscoveredRoute, SshGateway, needs_credentials};
+pub(crate) use etcd_access::{DiscoveredCluster, SshGateway, needs_credentials};
 pub(crate) use etcdctl::{ClusterIdentity, EtcdctlHosts, EtcdctlInput, RunningEtcdctl};
 pub(crate) use transfer::CopyProgress;
 pub(super) use transfer::{OnProgress, cannot_copy};

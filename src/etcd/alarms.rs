@@ -7,15 +7,7 @@ use etcd_client::Client;
 use super::{Cluster, timeouts};
 use crate::cluster::member::MemberId;
 use crate::cluster::observation::{Disturbance, Observation};
-
-/// An active alarm.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct MemberAlarm {
-    /// The type of alarm: `NoSpace` or `Corrupt`.
-    pub kind: Disturbance,
-    /// The member that the alarm names, or `None` if that member is not listed or etcd did not name one.
-    pub member: Option<MemberId>,
-}
+use crate::evidence::alarms::MemberAlarm;
 
 impl Cluster {
     /// The alarms that an observation has found.

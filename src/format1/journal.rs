@@ -3,10 +3,10 @@
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::backend::journal::{JournalLineKind, ParsedJournalLine};
 use crate::base::json;
 use crate::cluster::member::MemberId;
 use crate::format1::plan::StepId;
+use crate::report::journal_line::{JournalLineKind, ParsedJournalLine};
 
 #[derive(Deserialize)]
 struct Format1JournalLine {

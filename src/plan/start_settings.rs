@@ -35,7 +35,7 @@ use crate::topology::{MemberSpec, Topology};
 use std::collections::BTreeMap;
 
 pub(crate) use inheritance::SettingsSource;
-pub(crate) use listeners::{LISTENERS, urls};
+pub(crate) use listeners::LISTENERS;
 pub(crate) use renaming::HostRenaming;
 pub(crate) use resolution::keeps_originals;
 

@@ -14,14 +14,14 @@ use crate::base::finding::{Code, Finding, Severity};
 use crate::base::url::Urls;
 use crate::cluster::member::MemberId;
 use crate::cluster::observation::LiveMember;
-use crate::etcd_config::{SettingName, SettingValues};
+use crate::etcd_config::{SettingName, SettingValues, urls};
 use crate::evidence::closed_listeners::lists_of;
 use crate::evidence::hosts::{HostFacts, MemberSites};
 use crate::evidence::originals::HostSettings;
 use crate::plan::Plan;
 use crate::plan::job::Job;
 use crate::plan::listening::Traffic;
-use crate::plan::start_settings::{urls, whole_lists};
+use crate::plan::start_settings::whole_lists;
 
 use baseline::{Baseline, Certainty};
 use weakening::Weakening;

@@ -14,7 +14,7 @@ use crate::base::text::Text;
 use crate::base::url::{Url, Urls};
 use crate::cluster::member::{MemberId, Name, Role};
 use crate::cluster::observation::Observation;
-use crate::drivers::DiscoveredRoute;
+use crate::evidence::discovered_route::DiscoveredRoute;
 use crate::evidence::given_settings::GivenSettings;
 use crate::evidence::hosts::{HostFacts, MemberSites, UnpublishedMember};
 use crate::topology::{Connect, PLACEHOLDER_NAME, SshAccess};

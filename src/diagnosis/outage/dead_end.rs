@@ -11,11 +11,11 @@ use crate::base::text::Text;
 use crate::base::url::{Url, Urls};
 use crate::cluster::member::Health;
 use crate::cluster::observation::{LiveMember, Observation};
+use crate::etcd_config::urls;
 use crate::evidence::examination::EndpointRejection;
 use crate::evidence::hosts::{EtcdProcessState, HostFacts, LastStart};
 use crate::host_checks::start_obstacles::FailureCause;
 use crate::plan::listening::{Listening, Traffic};
-use crate::plan::start_settings::urls;
 use crate::topology::{MemberSpec, Topology};
 
 /// The URLs that have just turned etcdplan away.

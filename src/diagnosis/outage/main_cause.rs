@@ -14,7 +14,7 @@ use crate::base::url::{Scheme, Url};
 use crate::cluster::member::{Health, Name};
 use crate::cluster::observation::LiveMember;
 use crate::diagnosis::process::{FILES_HELP, clients_hint, lacks_files};
-use crate::etcd_config::{SettingMistake, SettingName};
+use crate::etcd_config::{SettingMistake, SettingName, urls};
 use crate::evidence::certificates::AFTER_THE_CA;
 use crate::evidence::default_ids::DEFAULT_IDS;
 use crate::evidence::hosts::{
@@ -26,7 +26,6 @@ use crate::host_checks::start_obstacles::{
     StartTrigger, has_urls, obstacles, occupies_port, peers_accept,
 };
 use crate::plan::job::Job;
-use crate::plan::start_settings::urls;
 use crate::topology::Topology;
 
 /// One member, and all that is known about its host.

@@ -9,11 +9,11 @@ use crate::base::text::Text;
 use crate::base::url::{Url, Urls};
 use crate::cluster::member::{Health, MemberId, Name, Role};
 use crate::cluster::observation::LiveMember;
-use crate::etcd_config::{InitialCluster, SettingName};
+use crate::etcd_config::{InitialCluster, SettingName, urls};
 use crate::evidence::default_ids;
 use crate::evidence::hosts::{DataDirectory, EtcdProcessState, HostFacts, WalOwner};
 use crate::host_checks::start_obstacles::FailureCause;
-use crate::plan::start_settings::{CLUSTER_STATE, urls};
+use crate::plan::start_settings::CLUSTER_STATE;
 
 impl OutageContext<'_> {
     /// Returns a fault if the member list, the host's settings and its data disagree. Returns `None` if they agree, or

@@ -8,11 +8,10 @@ use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintSubcommand};
 use crate::base::text::listed;
 use crate::cluster::member::Name;
-use crate::etcd_config::{MemberSettings, SettingName};
+use crate::etcd_config::{MemberSettings, SettingName, urls};
 use crate::evidence::hosts::Supervisor;
 use crate::plan::start_settings::new_cluster_defaults::ALLOWED_HOSTNAME;
 use crate::plan::start_settings::tls_defaults::MEMBER_MARKER;
-use crate::plan::start_settings::urls;
 
 const CLIENT_CA: &str = "ETCD_TRUSTED_CA_FILE";
 const PEER_CA: &str = "ETCD_PEER_TRUSTED_CA_FILE";

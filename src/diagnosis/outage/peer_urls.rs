@@ -9,10 +9,9 @@ use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag, HintSubcommand, HintTask};
 use crate::base::url::{Scheme, Url, Urls, is_localhost};
 use crate::cluster::observation::LiveMember;
-use crate::etcd_config::SettingName;
+use crate::etcd_config::{SettingName, urls};
 use crate::evidence::hosts::{HostIdentity, PeerReachability, advertised_client_urls};
 use crate::host_checks::start_obstacles::{FailureCause, occupies_port};
-use crate::plan::start_settings::urls;
 
 impl OutageContext<'_> {
     /// Returns a fault if the peers of a member that does not serve cannot reach it at its listed URL.

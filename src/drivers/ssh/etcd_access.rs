@@ -22,7 +22,7 @@ use crate::evidence::hosts::variables;
 use crate::plan::start_settings::tls_defaults;
 use crate::topology::{Hook, Topology};
 
-pub(crate) use discovery::{DiscoveredCluster, DiscoveredRoute};
+pub(crate) use discovery::DiscoveredCluster;
 
 /// Access to a cluster's members through ssh logins to their hosts.
 #[derive(Debug)]

@@ -8,9 +8,8 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 
 use crate::base::url::Url;
-use crate::etcd_config::{SettingName, SettingValues};
+use crate::etcd_config::{SettingName, SettingValues, urls};
 use crate::evidence::hosts::{KubesprayFile, MemberCertificate};
-use crate::plan::start_settings::urls;
 use crate::topology::MemberSpec;
 
 /// Ansible variables by name.

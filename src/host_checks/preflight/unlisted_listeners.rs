@@ -5,13 +5,12 @@
 use crate::base::finding::{Code, Finding};
 use crate::base::url::Urls;
 use crate::cluster::member::Health;
-use crate::etcd_config::SettingName;
+use crate::etcd_config::{SettingName, urls};
 use crate::evidence::closed_listeners::lists_of;
 use crate::evidence::hosts::{HostFacts, MemberSites, covers};
 use crate::plan::Plan;
 use crate::plan::listening::Traffic;
 use crate::plan::purpose::PlanPurpose;
-use crate::plan::start_settings::urls;
 use crate::plan::start_settings::whole_lists::unlisted;
 use crate::topology::{MemberSpec, Topology};
 

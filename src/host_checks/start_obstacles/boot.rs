@@ -4,14 +4,14 @@ use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintTask};
 use crate::base::url::Url;
 use crate::base::version::Version;
-use crate::etcd_config::SettingName;
+use crate::etcd_config::{SettingName, urls};
 use crate::evidence::hosts::{
     HostFacts, Kubelet, ManifestState, SettingChange, StandaloneContainer, Supervisor, covers,
     image_version,
 };
 use crate::host_checks::start_obstacles::StartContext;
 use crate::plan::job::Job;
-use crate::plan::start_settings::{StartSettings, urls};
+use crate::plan::start_settings::StartSettings;
 use crate::topology::Topology;
 
 pub(super) fn starts_etcd(start: &StartContext<'_>) -> Vec<Finding> {

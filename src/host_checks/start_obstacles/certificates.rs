@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{HintTask, StockHint};
 use crate::base::url::{Url, Urls};
-use crate::etcd_config::{SettingName, SystemdCredential};
+use crate::etcd_config::{SettingName, SystemdCredential, urls};
 use crate::evidence::hosts::{Certificate, CheckedKeyPair, FileState};
 use crate::evidence::peer_certificates::PeerCertificateDefect;
 use crate::host_checks::start_obstacles::{StartContext, as_warning};
-use crate::plan::start_settings::{files, key_pairs, names_a_file, urls};
+use crate::plan::start_settings::{files, key_pairs, names_a_file};
 
 pub(super) const PEER: &str = "ETCD_PEER_CERT_FILE";
 pub(super) const SERVER: &str = "ETCD_CERT_FILE";

@@ -8,13 +8,14 @@ use crate::base::url::{Url, Urls, canonical_host};
 use crate::base::version::Version;
 use crate::cluster::member::Health;
 use crate::cluster::observation::LiveMember;
+use crate::etcd_config::urls;
 use crate::evidence::hosts::{
     DataState, ListeningSocket, PeerReachability, Supervisor, covers, listeners_of,
 };
 use crate::host_checks::start_obstacles::{StartContext, StartTrigger, program};
 use crate::plan::host_names::{listens_everywhere, would_widen};
 use crate::plan::listening::{Listening, Traffic};
-use crate::plan::start_settings::{LISTENERS, urls};
+use crate::plan::start_settings::LISTENERS;
 use crate::topology::MemberSpec;
 
 pub(super) fn can_listen(start: &StartContext<'_>) -> Vec<Finding> {

@@ -7,12 +7,11 @@ use crate::base::finding::{Code, Finding};
 use crate::base::help::HintTask;
 use crate::base::url::Url;
 use crate::cluster::member::Name;
-use crate::etcd_config::{SettingName, SettingValues};
+use crate::etcd_config::{SettingName, SettingValues, urls};
 use crate::evidence::certificates::AFTER_THE_CA;
 use crate::evidence::hosts::HostFacts;
 use crate::host_checks::start_obstacles::StartContext;
 use crate::host_checks::start_obstacles::certificates::{PEER, PEER_CLIENT};
-use crate::plan::start_settings::urls;
 use crate::topology::TlsSide;
 
 pub(crate) const FIT_THE_PEERS: &str =

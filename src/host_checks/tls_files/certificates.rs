@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::access::chain::KeyPurpose;
 use crate::access::port::Port;
 use crate::base::url::{canonical_host, is_localhost};
-use crate::etcd_config::SettingName;
+use crate::etcd_config::{SettingName, urls};
 use crate::evidence::hosts::{
     Certificate, CertificateSubject, CertifiedKey, NewCertificate, TlsContent, TlsWrite,
 };
@@ -13,7 +13,6 @@ use crate::host_checks::tls_files::certificate_files::{CertificateFile, files_of
 use crate::host_checks::tls_files::members::{ClusterTls, MemberTls};
 use crate::host_checks::tls_files::reasons::WantedNames;
 use crate::plan::start_settings::tls_defaults::MEMBER_MARKER;
-use crate::plan::start_settings::urls;
 use crate::topology::TlsSide;
 
 /// The longest common name that X.509 allows.

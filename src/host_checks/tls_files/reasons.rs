@@ -5,14 +5,13 @@ use std::collections::BTreeSet;
 use crate::access::chain::{ChainFault, KeyPurpose};
 use crate::base::url::{Url, canonical_host};
 use crate::cluster::member::Health;
-use crate::etcd_config::SettingName;
+use crate::etcd_config::{SettingName, urls};
 use crate::evidence::hosts::{
     Certificate, Clocks, FileState, ReasonToIssue, advertised_client_urls,
 };
 use crate::host_checks::tls_files::certificate_files::{CertificateFile, hosts_of};
 use crate::host_checks::tls_files::members::{ClusterTls, MemberTls};
 use crate::plan::start_settings::tls_defaults::MEMBER_MARKER;
-use crate::plan::start_settings::urls;
 use crate::topology::TlsSide;
 
 const ADVERTISED_PEER_URLS: SettingName = SettingName::named("ETCD_INITIAL_ADVERTISE_PEER_URLS");

@@ -3,14 +3,14 @@
 use crate::base::url::{Url, Urls};
 use crate::cluster::member::MemberId;
 use crate::cluster::observation::{LiveMember, Observation};
-use crate::etcd_config::{SettingName, SettingSyntax, SettingValues};
+use crate::etcd_config::{SettingName, SettingSyntax, SettingValues, urls};
 use crate::evidence::hosts::{
     HostFacts, HostIdentity, MemberSite, MemberSites, Supervisor, WalOwner,
 };
 use crate::evidence::secret_values;
 use crate::plan::diff::pair::{as_member, fits};
 use crate::plan::start_settings::tls_defaults::MEMBER_MARKER;
-use crate::plan::start_settings::{HostRenaming, LISTENERS, urls};
+use crate::plan::start_settings::{HostRenaming, LISTENERS};
 use crate::topology::{MemberSpec, Topology, identity};
 
 /// The member whose settings an entry of the topology file inherits.

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use crate::base::url::{Scheme, Url, Urls};
 use crate::cluster::member::Health;
-use crate::etcd_config::{SettingName, SettingValues};
+use crate::etcd_config::{SettingName, SettingValues, urls};
 use crate::evidence::hosts::{HostFacts, covers, has_other_scheme};
 use crate::plan::job::Job;
 
@@ -16,11 +16,6 @@ pub(crate) const LISTENERS: [SettingName; 4] = [
     SettingName::named("ETCD_LISTEN_CLIENT_HTTP_URLS"),
     SettingName::named("ETCD_LISTEN_METRICS_URLS"),
 ];
-
-/// Parses the comma-separated URLs in a setting.
-pub(crate) fn urls(values: &SettingValues, key: &SettingName) -> Urls {
-    Urls::from_setting(values.get(key).map_or("", String::as_str))
-}
 
 pub(super) fn is_plain(url: &Url) -> bool {
     !url.is_https() && !url.as_str().starts_with("unixs:")

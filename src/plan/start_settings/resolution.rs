@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use crate::base::amount::Size;
 use crate::base::url::{Url, Urls};
 use crate::cluster::member::MemberId;
-use crate::etcd_config::SettingName;
+use crate::etcd_config::{SettingName, urls};
 use crate::evidence::databases::{QUOTA, quota_setting};
 use crate::evidence::given_settings::settings_to_record;
 use crate::evidence::hosts::covers;
@@ -14,7 +14,7 @@ use crate::evidence::originals::{HostSettings, WhyLeftAlone, is_placeholder};
 use crate::evidence::recorded_secrets::without_digest;
 use crate::evidence::secret_values::OTHER;
 use crate::evidence::settings_record::{GivenValue, SettingState, SettingsBase, is_named};
-use crate::plan::start_settings::{urls, whole_lists};
+use crate::plan::start_settings::whole_lists;
 use crate::topology::{MemberSpec, SettingsPolicy, Topology, TopologyFile};
 
 /// Whether the driver saves the original value of each setting that it overrides, so that it can be restored later.

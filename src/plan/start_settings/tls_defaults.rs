@@ -2,9 +2,8 @@
 
 use crate::base::text::sha256;
 use crate::base::url::{Scheme, Url, Urls};
-use crate::etcd_config::{SettingName, SettingValues};
+use crate::etcd_config::{SettingName, SettingValues, urls};
 use crate::evidence::hosts::{Supervisor, variables};
-use crate::plan::start_settings::urls;
 use crate::topology::{MemberSpec, TlsSide};
 
 /// The DNS name that marks a certificate as a member's. It is the same in every cluster, so that no rename can lock a

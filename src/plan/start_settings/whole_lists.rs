@@ -2,12 +2,11 @@
 
 use crate::base::url::{Url, UrlSet, Urls};
 use crate::cluster::observation::LiveMember;
-use crate::etcd_config::{SettingName, SettingValues};
+use crate::etcd_config::{SettingName, SettingValues, urls};
 use crate::evidence::closed_listeners::{is_left_out, lists_of};
 use crate::evidence::settings_record::{SettingsBase, SettingsRecord};
 use crate::plan::Plan;
 use crate::plan::listening::Traffic;
-use crate::plan::start_settings::urls;
 use crate::topology::MemberSpec;
 
 /// Whether these settings have a listener that the entry's list for `key` leaves out.

@@ -5,12 +5,12 @@ use std::collections::BTreeSet;
 use super::weakening::{self, Weakening};
 use crate::base::url::Urls;
 use crate::cluster::observation::LiveMember;
-use crate::etcd_config::SettingValues;
+use crate::etcd_config::{SettingValues, urls};
 use crate::evidence::given_settings::settings_of;
 use crate::plan::Plan;
 use crate::plan::job::Job;
 use crate::plan::listening::Traffic;
-use crate::plan::start_settings::{LISTENERS, urls};
+use crate::plan::start_settings::LISTENERS;
 
 /// How the settings that were neither read nor recorded are filled in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

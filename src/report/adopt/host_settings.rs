@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 
 use crate::cluster::observation::{LiveMember, Observation};
-use crate::drivers::DiscoveredRoute;
+use crate::evidence::discovered_route::DiscoveredRoute;
 use crate::evidence::hosts::{HostFacts, MemberSites};
 use crate::evidence::secret_values::{OTHER, WITHHELD};
 use crate::report::adopt::settings::{HostEnv, HostEnvVariables};

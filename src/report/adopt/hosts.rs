@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use crate::cluster::observation::LiveMember;
-use crate::drivers::DiscoveredRoute;
 use crate::etcd_config::SettingName;
+use crate::evidence::discovered_route::DiscoveredRoute;
 use crate::evidence::hosts::{HostFacts, MemberSites, Supervisor, unchecked};
 use crate::report::adopt::{HostEnv, TopologyFileWriter, list, scalar};
 use crate::topology::Ssh;

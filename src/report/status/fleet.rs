@@ -1,7 +1,7 @@
 //! The status of many clusters, with one line for each.
 
 use crate::base::finding::Finding;
-use crate::etcd::MemberAlarm;
+use crate::evidence::alarms::MemberAlarm;
 use crate::report::aligned::aligned;
 use crate::report::status::hosts::{self, HostStatus};
 use crate::report::text::paint;

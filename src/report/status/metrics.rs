@@ -6,7 +6,7 @@ use crate::base::amount::seconds;
 use crate::base::version::Version;
 use crate::cluster::member::Role;
 use crate::cluster::observation::{Disturbance, LiveMember, Observation};
-use crate::etcd::MemberAlarm;
+use crate::evidence::alarms::MemberAlarm;
 use crate::report::gauges::{Gauges, label};
 use crate::report::status::document::CoarseHealth;
 use crate::report::{ClusterStatus, FleetClusterStatus};

@@ -1,6 +1,6 @@
 //! `--from-host`: finds a cluster from one of its hosts, even if the member there is down.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -9,29 +9,15 @@ use futures_util::future::join_all;
 use super::{SshGateway, member_at, needs_credentials, no_member, with_way_out};
 use crate::base::finding::{Code, Finding};
 use crate::base::url::{Url, Urls};
-use crate::cluster::member::MemberId;
 use crate::cluster::observation::LiveMember;
 use crate::drivers::LoginTerminal;
 use crate::drivers::ssh::login::SshLogin;
 use crate::drivers::ssh::probe::{CredentialProbe, EtcdOnHost};
 use crate::etcd::{Cluster, PemFiles, Settings};
 use crate::etcd_config::SettingValues;
+use crate::evidence::discovered_route::DiscoveredRoute;
 use crate::evidence::hosts::{StoredCluster, StoredMembers};
 use crate::topology::{Ssh, SshAccess, Topology};
-
-/// How to reach a cluster and its members' hosts, as discovered by `--from-host`.
-#[derive(Clone, Debug, Default)]
-pub struct DiscoveredRoute {
-    pub(crate) access: SshAccess,
-    /// The ssh alias of each member's host, unless the member's URLs already name that host.
-    pub(crate) aliases: BTreeMap<MemberId, String>,
-    /// The member on the `--from-host` host, if it did not answer for the cluster. The cluster may not list it.
-    pub(crate) own: Option<LiveMember>,
-    /// The member list that a member returned. It is kept because that member may not answer again.
-    pub(crate) listed: Vec<LiveMember>,
-    /// The member lists in the hosts' data directories, if no member answered.
-    pub(crate) stored: Option<StoredCluster>,
-}
 
 /// The result of a discovery: a client or the error that prevented one, and the route to the cluster.
 pub(crate) type DiscoveredCluster = (Result<Cluster, Finding>, DiscoveredRoute);

@@ -7,9 +7,8 @@ use crate::drivers::ssh::probe::ProbeTarget;
 use crate::drivers::ssh::probe::installation::Installation;
 use crate::drivers::ssh::probe::inventory::HostInventory;
 use crate::drivers::ssh::probe::parse::{DataAndWalDirs, RawDirectory, RawProcess};
-use crate::etcd_config::{SettingName, StoredSettings};
+use crate::etcd_config::{SettingName, StoredSettings, urls};
 use crate::evidence::hosts::{DataState, Supervisor};
-use crate::plan::start_settings::urls;
 
 /// The usual data directory. It is assumed if a member's settings cannot be read.
 pub(super) const USUAL_DATA_DIR: &str = "/var/lib/etcd";

@@ -10,14 +10,13 @@ use crate::drivers::ssh::probe::database::is_damaged;
 use crate::drivers::ssh::probe::installation::Installation;
 use crate::drivers::ssh::probe::parse;
 use crate::drivers::ssh::probe::session::{ProbeAnswer, ProbeSession, question};
-use crate::etcd_config::{SettingName, StoredSettings};
+use crate::etcd_config::{SettingName, StoredSettings, urls};
 use crate::evidence::default_ids::DEFAULT_IDS;
 use crate::evidence::etcd_log::{EtcdLog, FailedHandshakes, RejectedCallers};
 use crate::evidence::hosts::{
     DataState, EarlierCluster, EtcdProcessState, HostFacts, LastStart, OpenFiles, Supervisor,
 };
 use crate::evidence::secret_values::is_secret;
-use crate::plan::start_settings::urls;
 use crate::storage::ExcerptQuery;
 
 /// The age in seconds below which a running process may be in a crash loop, and just not have logged its error yet.

@@ -14,7 +14,7 @@ use crate::drivers::ssh::probe::target::ProbeTarget;
 use crate::drivers::ssh::probe::{boot, changed_files, crashes, disks, key_pair, parse, selinux};
 use crate::drivers::ssh::script_runner::SshClient;
 use crate::drivers::trial_start;
-use crate::etcd_config::{SettingName, SettingValues};
+use crate::etcd_config::{SettingName, SettingValues, urls};
 use crate::evidence::hosts::{
     Certificate, CheckedKeyPair, ConnectedClient, EtcdTool, EtcdTools, FileState, HostFacts,
     HostReadiness, ListeningSocket, PeerReachability, RunningEtcd, Supervisor,
@@ -22,7 +22,7 @@ use crate::evidence::hosts::{
 };
 use crate::evidence::secret_values;
 use crate::plan::start_settings::tls_defaults::admin_paths;
-use crate::plan::start_settings::{LISTENERS, StartSettings, files, is_flag, key_pairs, urls};
+use crate::plan::start_settings::{LISTENERS, StartSettings, files, is_flag, key_pairs};
 use crate::storage::first_index;
 
 /// The questions of the readiness check.
