@@ -9,7 +9,7 @@
 //! | around each action | `session/` | the lock, the intent, the evidence, the preparations, the hooks and the canaries |
 //! | after the last step | `ending.rs` | what is checked, and the exit code |
 //!
-//! None of them does I/O of its own: they reach the world through `backend.rs`.
+//! None of them does I/O of its own: they reach the world through `live/backend.rs`.
 
 pub(crate) mod before_first_step;
 pub(crate) mod cluster_name;
@@ -30,10 +30,10 @@ use std::time::Duration;
 
 use crate::base::finding::Finding;
 use crate::base::text::Text;
-use crate::cluster::action::Action;
-use crate::cluster::model::ClusterModel;
-use crate::cluster::quorum::Standing;
-use crate::drivers::Script;
+use crate::live::drivers::Script;
+use crate::model::cluster::action::Action;
+use crate::model::cluster::model::ClusterModel;
+use crate::model::cluster::quorum::Standing;
 use crate::plan::Plan;
 
 /// The maximum age of the observation and the lock when an action is sent. The lock expires 15 s after its last renewal

@@ -49,7 +49,7 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use crate::base::exit_code::Exit;
 use crate::base::finding::{Code, Finding};
-use crate::evidence::debug_log;
+use crate::live::debug_log;
 
 use args::{Cli, CliCommand, SchemaName};
 use console::Console;

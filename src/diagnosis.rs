@@ -29,8 +29,8 @@ use crate::base::amount::latency;
 use crate::base::finding::{Code, Finding, Severity};
 use crate::base::help::{Hint, InspectionSubject};
 use crate::base::text::listed;
-use crate::evidence::examination::{Contact, Examination, ExaminedMember};
-use crate::evidence::histogram::Histogram;
+use crate::model::evidence::examination::{Contact, Examination, ExaminedMember};
+use crate::model::evidence::histogram::Histogram;
 
 pub(crate) use client_settings::client_setting_notes;
 pub(crate) use growing_wal::large_wal;

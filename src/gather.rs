@@ -16,21 +16,21 @@ use std::net::IpAddr;
 
 use futures_util::future::{OptionFuture, join_all};
 
-use crate::backend::keys::{installs, last_apply, out_of_service};
-use crate::backend::{Etcd, HostOperations};
 use crate::base::finding::Finding;
 use crate::base::url::Url;
-use crate::cluster::member::MemberId;
-use crate::cluster::observation::{LiveMember, Observation};
-use crate::evidence::features::Features;
-use crate::evidence::hosts::{MemberSites, ProbeScope};
-use crate::evidence::originals::HostSettings;
-use crate::evidence::recording::{Evidence, Recording};
-use crate::evidence::settings_record::SettingsRecord;
+use crate::live::backend::{Etcd, HostOperations};
+use crate::live::records::{installs, last_apply, out_of_service};
+use crate::model::cluster::member::MemberId;
+use crate::model::cluster::observation::{LiveMember, Observation};
+use crate::model::evidence::features::Features;
+use crate::model::evidence::hosts::{MemberSites, ProbeScope};
+use crate::model::evidence::originals::HostSettings;
+use crate::model::evidence::recording::{Evidence, Recording};
+use crate::model::evidence::settings_record::SettingsRecord;
+use crate::model::topology::{Hook, Topology, TopologyFile};
 use crate::plan::diff::pair::fits;
 use crate::plan::job::Job;
-use crate::progress::interrupted_move;
-use crate::topology::{Hook, Topology, TopologyFile};
+use crate::planner::progress::interrupted_move;
 
 use look::{explain_silence, is_no_answer, look};
 

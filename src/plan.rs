@@ -1,7 +1,7 @@
 //! A plan: an ordered list of steps, each judged against the cluster that precedes it.
 //!
 //! People review one document, `apply` performs that document, and every output is made from it. `planner/` makes
-//! every kind of plan, and `progress/` says how far one has come.
+//! every kind of plan, and `planner/progress/` says how far one has come.
 
 pub(crate) mod api_servers;
 pub(crate) mod assumed_health;
@@ -32,9 +32,12 @@ pub(crate) mod reboots;
 mod recovery_command;
 pub(crate) mod requirements;
 pub(crate) mod retirement;
+pub(crate) mod reviews;
 mod root_role;
 pub(crate) mod saved;
 pub(crate) mod start_settings;
+#[warn(clippy::wildcard_enum_match_arm, reason = "a forgotten case can cost a quorum")]
+pub(crate) mod step_safety;
 pub(crate) mod summary;
 pub(crate) mod versions;
 
@@ -48,22 +51,22 @@ use serde::{Deserialize, Serialize};
 use crate::base::amount::TimeSpan;
 use crate::base::finding::Finding;
 use crate::base::json;
-use crate::cluster::action::Action;
-use crate::cluster::member::{Health, MemberId, Name};
-use crate::cluster::model::ClusterModel;
-use crate::cluster::observation::{LiveMember, Observation};
-use crate::cluster::op::Op;
-use crate::cluster::quorum::Standing;
-use crate::evidence::hosts::HostSection;
-use crate::evidence::silence::Silence;
+use crate::model::cluster::action::Action;
+use crate::model::cluster::member::{Health, MemberId, Name};
+use crate::model::cluster::model::ClusterModel;
+use crate::model::cluster::observation::{LiveMember, Observation};
+use crate::model::cluster::op::Op;
+use crate::model::cluster::quorum::Standing;
+use crate::model::evidence::hosts::HostSection;
+use crate::model::evidence::silence::Silence;
+use crate::model::topology::file::Source;
+use crate::model::topology::{Cluster, MemberSpec, Topology};
 use crate::plan::caveats::Caveat;
 use crate::plan::diff::{Change, ChangeKind};
 use crate::plan::job::Job;
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::requirements::Requirements;
-use crate::safety::Limits;
-use crate::topology::file::Source;
-use crate::topology::{Cluster, MemberSpec, Topology};
+use crate::plan::step_safety::Limits;
 
 /// A plan: the ordered steps that change a cluster, with the observation and findings needed to review them.
 // The id covers the fields in this order, so a new one goes last, and is left out at its default.

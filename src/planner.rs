@@ -9,12 +9,16 @@ mod continuation;
 mod continued_renewals;
 mod draft;
 pub(crate) mod drift;
+pub(crate) mod host_readiness;
 pub(crate) mod inputs;
 pub(crate) mod left_undone;
+pub(crate) mod likely_mistakes;
 pub(crate) mod make;
 pub(crate) mod order;
 pub(crate) mod plan_or_fetch;
 pub(crate) mod procedures;
+#[warn(clippy::wildcard_enum_match_arm, reason = "a forgotten case can cost a quorum")]
+pub(crate) mod progress;
 pub(crate) mod recorded_hosts;
 pub(crate) mod repairs;
 pub(crate) mod request;

@@ -22,6 +22,7 @@ pub(crate) mod doctor;
 mod effects;
 mod finding_order;
 mod footnotes;
+pub(crate) mod format1;
 pub(crate) mod gauges;
 mod host_effects;
 pub(crate) mod html;
@@ -52,7 +53,7 @@ use std::fmt::Display;
 
 use crate::base::finding::{Finding, Severity};
 use crate::base::text::{Text, shortened};
-use crate::cluster::quorum::Standing;
+use crate::model::cluster::quorum::Standing;
 
 pub(crate) use aligned::bare;
 pub(crate) use diagnostics::{OUTPUT_VERSION, diagnostics};

@@ -6,26 +6,26 @@ use crate::apply::RunOptions;
 use crate::apply::cluster_name::{self, ClusterCheck};
 use crate::apply::run::out_of_time;
 use crate::apply::session::deadline::Deadline;
-use crate::backend::keys::last_apply;
-use crate::backend::{Etcd, HostOperations};
 use crate::base::finding::{Code, Finding, permit};
 use crate::base::help::Hint;
 use crate::base::help::StockHint;
 use crate::base::text::Text;
-use crate::cluster::member::Name;
-use crate::cluster::op::Op;
-use crate::cluster::survey::DiskState;
-use crate::evidence::recording::{Evidence, Recording};
-use crate::evidence::v2;
 use crate::gather::hosts::check_hosts;
 use crate::gather::look::look_past_silence;
 use crate::gather::lost_members;
 use crate::gather::remains::{DiskReading, add_disks, client_urls_to_ask, current_disks};
-use crate::host_checks::verdict::HostCheck;
+use crate::live::backend::{Etcd, HostOperations};
+use crate::live::records::last_apply;
+use crate::model::cluster::member::Name;
+use crate::model::cluster::op::Op;
+use crate::model::cluster::survey::DiskState;
+use crate::model::evidence::recording::{Evidence, Recording};
+use crate::model::evidence::v2;
 use crate::plan::job::Job;
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::{Plan, Step};
-use crate::progress::stale::disks::check_disks;
+use crate::planner::host_readiness::verdict::HostCheck;
+use crate::planner::progress::stale::disks::check_disks;
 
 /// A receiver for the progress lines and warnings of the checks before the first step.
 pub trait Notices: Send {

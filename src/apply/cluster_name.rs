@@ -1,8 +1,8 @@
-//! Checks the cluster's recorded name before the first step. `plan_checks/cluster_name.rs` has the rules.
+//! Checks the cluster's recorded name before the first step. `planner/likely_mistakes/cluster_name.rs` has the rules.
 
-use crate::backend::Etcd;
-use crate::backend::keys::last_apply;
 use crate::base::finding::Finding;
+use crate::live::backend::Etcd;
+use crate::live::records::last_apply;
 use crate::plan::Plan;
 use crate::plan::caveats::Caveat;
 

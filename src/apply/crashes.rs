@@ -8,16 +8,16 @@ use std::time::Duration;
 
 use crate::apply::run::USUAL_ELECTION;
 use crate::apply::session::aftermath::Aftermath;
-use crate::backend::{Backend, Clock as _, Etcd as _, HostOperations as _};
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{HintFlag, HintSubcommand, HintTask};
 use crate::base::text::Text;
-use crate::cluster::member::{MemberId, Name};
-use crate::cluster::observation::{LiveMember, Observation};
-use crate::cluster::op::Op;
 use crate::diagnosis::outage::describe_crash;
-use crate::evidence::last_change::RecordedFailure;
-use crate::evidence::process::{ProcessCounters, ProcessIds};
+use crate::live::backend::{Backend, Clock as _, Etcd as _, HostOperations as _};
+use crate::model::cluster::member::{MemberId, Name};
+use crate::model::cluster::observation::{LiveMember, Observation};
+use crate::model::cluster::op::Op;
+use crate::model::evidence::process::{ProcessCounters, ProcessIds};
+use crate::model::record::last_change::RecordedFailure;
 use crate::plan::Plan;
 use crate::plan::job::Job;
 

@@ -7,27 +7,27 @@ use crate::apply::crashes::{ServingProcess, check_at_end};
 use crate::apply::missing_members;
 use crate::apply::session::RunEnd;
 use crate::apply::session::aftermath::Aftermath;
-use crate::backend::keys::last_apply;
-use crate::backend::{Backend, Etcd, HostOperations as _, Lease as _};
 use crate::base::exit_code::Exit;
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintTask};
 use crate::base::text::Text;
-use crate::cluster::observation::{Disturbance, Observation};
-use crate::cluster::op::{AlarmKind, Op};
-use crate::cluster::quorum::Standing;
-use crate::etcd::LockAttempt;
-use crate::etcd::lock::key_unavailable;
-use crate::evidence::databases::{may_be_full, nearly_full};
 use crate::gather::TopologyWithHosts;
 use crate::gather::left_undone::left_undone;
 use crate::gather::look::look;
+use crate::live::backend::{Backend, Etcd, HostOperations as _, Lease as _};
+use crate::live::etcd::LockAttempt;
+use crate::live::etcd::lock::key_unavailable;
+use crate::live::records::last_apply;
+use crate::model::cluster::observation::{Disturbance, Observation};
+use crate::model::cluster::op::{AlarmKind, Op};
+use crate::model::cluster::quorum::Standing;
+use crate::model::evidence::databases::{may_be_full, nearly_full};
+use crate::model::topology::TopologyFile;
 use crate::plan::diff::ChangeKind;
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::{Plan, Step};
 use crate::planner::request::PlanRequest;
 use crate::report::status;
-use crate::topology::TopologyFile;
 
 /// What `apply -f` was given.
 #[derive(Clone, Copy, Debug)]

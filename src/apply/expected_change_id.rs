@@ -1,12 +1,12 @@
 //! `apply --expect ID`: only the change that was reviewed is applied.
 
-use crate::backend::Etcd;
-use crate::backend::keys::last_apply;
 use crate::base::finding::{Code, Finding};
-use crate::evidence::intent::Intent;
-use crate::evidence::reviewed_scope::ReviewedScope;
-use crate::host_checks::preflight::reverts;
+use crate::live::backend::Etcd;
+use crate::live::records::last_apply;
+use crate::model::record::intent::Intent;
+use crate::model::record::reviewed_scope::ReviewedScope;
 use crate::plan::Plan;
+use crate::planner::host_readiness::preflight::reverts;
 
 const DIFFERS: &str =
     "the cluster, the file or the flags differ from those of the review, so nothing was changed";

@@ -1,16 +1,16 @@
-//! The backend for a run on real servers and hosts. `session/` makes every decision, and `backend/live/` acts.
+//! The backend for a run on real servers and hosts. `session/` makes every decision, and `live/backend/real/` acts.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use tokio::sync::watch;
 
-use crate::backend::journal::Journal;
-use crate::backend::{Backend, JournalLine};
 use crate::base::finding::Finding;
-use crate::cluster::member::Name;
-use crate::drivers::Machines;
-use crate::etcd::Cluster;
+use crate::live::backend::{Backend, JournalLine};
+use crate::live::drivers::Machines;
+use crate::live::etcd::Cluster;
+use crate::live::journal::Journal;
+use crate::model::cluster::member::Name;
 
 /// The resources that a run uses, and its interrupt signal.
 #[derive(Debug)]

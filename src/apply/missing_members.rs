@@ -2,9 +2,9 @@
 
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{HintPremise, HintSubcommand};
-use crate::cluster::observation::Observation;
+use crate::model::cluster::observation::Observation;
+use crate::model::topology::MemberSpec;
 use crate::plan::Plan;
-use crate::topology::MemberSpec;
 
 /// Returns the error that names the entries which have no member in `live`, the cluster after the last step.
 pub(super) fn after_recovery(plan: &Plan, live: &Observation) -> Option<Finding> {

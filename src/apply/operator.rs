@@ -2,8 +2,8 @@
 
 use crate::apply::Event;
 use crate::base::finding::Finding;
-use crate::cluster::action::Action;
-use crate::drivers::CopyProgress;
+use crate::live::drivers::CopyProgress;
+use crate::model::cluster::action::Action;
 
 /// The user interface of a run.
 pub trait Operator {

@@ -11,15 +11,15 @@ use crate::apply::expected_change_id::check_is_expected;
 use crate::apply::operator::Operator;
 use crate::apply::session::{SessionFlags, run_session};
 use crate::apply::without_run::{Consent, end_without_run};
-use crate::backend::{Backend, Etcd, HostOperations};
 use crate::base::exit_code::Exit;
 use crate::base::finding::Finding;
 use crate::base::text::Text;
-use crate::evidence::hosts::HostSection;
-use crate::evidence::remains::RecoveryEvidence;
 use crate::gather::remains::{DiskReading, current_loss};
-use crate::host_checks::verdict::HostCheck;
+use crate::live::backend::{Backend, Etcd, HostOperations};
+use crate::model::evidence::hosts::HostSection;
+use crate::model::evidence::remains::RecoveryEvidence;
 use crate::plan::Plan;
+use crate::planner::host_readiness::verdict::HostCheck;
 
 /// Where the plan of an apply comes from.
 #[derive(Debug)]

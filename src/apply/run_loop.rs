@@ -6,9 +6,9 @@ use std::time::Duration;
 use crate::apply::run::{Run, RunObservation};
 use crate::apply::{Event, Next, RunOptions};
 use crate::base::finding::{Code, Finding};
-use crate::cluster::action::Action;
-use crate::cluster::model::ClusterModel;
-use crate::cluster::quorum::Standing;
+use crate::model::cluster::action::Action;
+use crate::model::cluster::model::ClusterModel;
+use crate::model::cluster::quorum::Standing;
 use crate::plan::Plan;
 
 /// How many observations in a row may be outdated when their action is due, before the run gives up.

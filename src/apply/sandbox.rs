@@ -13,11 +13,11 @@ use rustix::process::{Pid, Signal, kill_process};
 use tokio::time::sleep;
 
 use crate::base::finding::{Code, Finding};
-use crate::drivers::Machines;
-use crate::etcd::{Cluster, Settings};
+use crate::live::drivers::Machines;
+use crate::live::etcd::{Cluster, Settings};
+use crate::live::storage::entries;
+use crate::model::topology::{Topology, load};
 use crate::plan::job::Job;
-use crate::storage::entries;
-use crate::topology::{Topology, load};
 
 /// The first line of a sandbox's topology file. `down` never deletes an unmarked folder.
 const MARK: &str = "# An etcdplan sandbox. Change the members below, then plan and apply.\n";

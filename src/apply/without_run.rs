@@ -7,25 +7,25 @@ use crate::apply::ending::is_healthy;
 use crate::apply::expected_change_id::was_reviewed_without_hosts;
 use crate::apply::session::SessionFlags;
 use crate::apply::session::provisions::store_lone_records;
-use crate::backend::keys::deferred::{self, DeferredWrites};
-use crate::backend::keys::last_apply::{self, ApplyAuthor, ApplyStateToRecord};
-use crate::backend::{Etcd, HostOperations, Lease as _, WriteError};
 use crate::base::exit_code::Exit;
 use crate::base::finding::{Code, Finding};
 use crate::base::text::Text;
-use crate::cluster::observation::Observation;
-use crate::etcd::LockAttempt;
-use crate::etcd::lock::key_unavailable;
-use crate::evidence::hosts::MemberSites;
-use crate::evidence::intent::LAST_APPLY_KEY;
-use crate::evidence::settings_record::SettingsBase;
+use crate::live::backend::{Etcd, HostOperations, Lease as _, WriteError};
+use crate::live::etcd::LockAttempt;
+use crate::live::etcd::lock::key_unavailable;
+use crate::live::records::deferred::{self, DeferredWrites};
+use crate::live::records::last_apply::{self, ApplyAuthor, ApplyStateToRecord};
+use crate::model::cluster::observation::Observation;
+use crate::model::evidence::hosts::MemberSites;
+use crate::model::evidence::settings_record::SettingsBase;
+use crate::model::record::intent::LAST_APPLY_KEY;
 use crate::plan::Plan;
 use crate::plan::caveats::Caveat;
 use crate::plan::outline::outline;
+use crate::plan::step_safety::unfinished_apply;
 use crate::planner::drift::reverts::cleanup_jobs;
+use crate::planner::progress::done::earlier_restarts::ProcessComparison;
 use crate::planner::request::PlanTask;
-use crate::progress::done::earlier_restarts::ProcessComparison;
-use crate::safety::unfinished_apply;
 
 /// What an apply without steps does only if the operator agrees.
 #[derive(Clone, Copy, Debug)]

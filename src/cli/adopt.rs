@@ -4,19 +4,19 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::backend::keys::last_apply;
 use crate::base::finding::Finding;
 use crate::base::text::Text;
 use crate::base::url::Urls;
 use crate::cli::console::Console;
 use crate::cli::hosts::{self, HostSource};
 use crate::cli::{Exit, args, block_on, file};
-use crate::cluster::observation::Observation;
-use crate::evidence::discovered_route::DiscoveredRoute;
-use crate::evidence::hosts::MemberSites;
-use crate::evidence::recording::Recording;
-use crate::evidence::settings_record::SettingsRecord;
 use crate::gather::look::look;
+use crate::live::records::last_apply;
+use crate::model::cluster::observation::Observation;
+use crate::model::evidence::discovered_route::DiscoveredRoute;
+use crate::model::evidence::hosts::MemberSites;
+use crate::model::evidence::recording::Recording;
+use crate::model::evidence::settings_record::SettingsRecord;
 use crate::report::adopt::{self, ReachedHosts};
 use crate::report::counted;
 

@@ -13,7 +13,6 @@ use std::time::Duration;
 use serde::Serialize;
 use tokio::time::sleep;
 
-use crate::backend::keys::last_apply;
 use crate::base::amount::{Size, now};
 use crate::base::finding::{Code, Finding};
 use crate::cli::args::{BackupArgs, BackupCommand, TextOrJson};
@@ -22,11 +21,12 @@ use crate::cli::console::Console;
 use crate::cli::file::{self, LoadedTopology};
 use crate::cli::fleet::{self, Fleet};
 use crate::cli::{Exit, block_on, until_interrupted};
-use crate::cluster::member::{ClusterId, Health};
-use crate::cluster::observation::Observation;
-use crate::etcd::{Cluster, backup_source};
-use crate::evidence::v2;
 use crate::gather::look::look;
+use crate::live::etcd::{Cluster, backup_source};
+use crate::live::records::last_apply;
+use crate::model::cluster::member::{ClusterId, Health};
+use crate::model::cluster::observation::Observation;
+use crate::model::evidence::v2;
 use crate::report::{OUTPUT_VERSION, code};
 
 use names_and_retention::{BackupNames, Retention};

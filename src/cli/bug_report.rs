@@ -10,7 +10,7 @@ use tracing_subscriber::layer::SubscriberExt as _;
 
 use crate::base::finding::{Code, Finding};
 use crate::base::help::HOW_TO_REPORT;
-use crate::evidence::debug_log;
+use crate::live::debug_log;
 
 const PROGRAM: &str = concat!("etcdplan ", env!("CARGO_PKG_VERSION"));
 

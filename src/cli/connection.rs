@@ -11,17 +11,17 @@ use std::sync::Arc;
 
 use clap::{Args, ValueHint};
 
-use crate::access::clients::server_authorities;
 use crate::base::finding::{Code, Finding};
 use crate::base::input::Input;
 use crate::base::local_path::local_path;
 use crate::base::url::{Url, Urls};
 use crate::cli::console::Console;
 use crate::cli::file::{self, LoadedTopology};
-use crate::drivers::{DiscoveredCluster, SshGateway, needs_credentials};
-use crate::etcd::{Cluster, Password, PemFiles, Settings};
-use crate::evidence::discovered_route::DiscoveredRoute;
-use crate::topology::{Connect, SshAccess};
+use crate::live::drivers::{DiscoveredCluster, SshGateway, needs_credentials};
+use crate::live::etcd::{Cluster, Password, PemFiles, Settings};
+use crate::model::access::clients::server_authorities;
+use crate::model::evidence::discovered_route::DiscoveredRoute;
+use crate::model::topology::{Connect, SshAccess};
 
 pub(super) use overrides::Overrides;
 pub(super) use ssh_flags::SshFlags;

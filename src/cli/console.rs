@@ -22,7 +22,7 @@ use crate::base::text::{Style, Text, acts, escaped};
 use crate::cli::activity::{WIDTH, around_output, around_prompt, columns};
 use crate::cli::invocation::CliInvocation;
 use crate::cli::{Exit, diagnostic};
-use crate::drivers::LoginTerminal;
+use crate::live::drivers::LoginTerminal;
 use crate::report::{code, diagnostics, without_repeats};
 
 /// Whether a write has found standard output closed.

@@ -22,7 +22,7 @@ use textwrap::{WordSeparator, WordSplitter};
 use crate::base::finding::{Code, Finding, Location, Severity};
 use crate::base::help::Hint;
 use crate::base::text::{Text, acts, without_userinfo};
-use crate::evidence::secret_values::is_secret;
+use crate::model::evidence::secret_values::is_secret;
 use crate::report::label;
 
 /// The line length limit for excerpts, in bytes. A file with a longer line gets none: it is not hand-written, and

@@ -20,22 +20,22 @@ use crate::cli::fleet::{self, Fleet};
 use crate::cli::hosts::{self, HostSource};
 use crate::cli::progress::{BAR, bar};
 use crate::cli::{Exit, activity, block_on, unfinished};
-use crate::cluster::member::Health;
-use crate::cluster::observation::Observation;
 use crate::diagnosis::{
     add_settings_on_hosts, client_setting_notes, large_wal, unserved_connections,
 };
-use crate::etcd::{Cluster, SnapshotPurpose, backup_source, with_needed_role};
-use crate::evidence::examination::Examination;
-use crate::evidence::hosts::unchecked;
-use crate::evidence::keyspace::Keyspace;
-use crate::evidence::recording::Evidence;
 use crate::gather::look::{START, explain_silence, look_and_tell};
 use crate::gather::status::assess;
+use crate::live::etcd::{Cluster, SnapshotPurpose, backup_source, with_needed_role};
+use crate::live::storage::{UnpackedBackup, contents, read_keyspace, unlinked_file};
+use crate::model::cluster::member::Health;
+use crate::model::cluster::observation::Observation;
+use crate::model::evidence::examination::Examination;
+use crate::model::evidence::hosts::unchecked;
+use crate::model::evidence::keyspace::Keyspace;
+use crate::model::evidence::recording::Evidence;
+use crate::plan::step_safety::known_bug_of_gateway;
 use crate::report::doctor::first_verdict;
 use crate::report::{ClusterStatus, Depth, DoctorReport, code};
-use crate::safety::known_bug_of_gateway;
-use crate::storage::{UnpackedBackup, contents, read_keyspace, unlinked_file};
 
 pub(super) fn run(args: &DoctorArgs, console: Console) -> Result<Exit, Vec<Finding>> {
     if let Some(path) = &args.backup {

@@ -12,7 +12,6 @@ use std::sync::Arc;
 use signal_hook::consts::SIGINT;
 use signal_hook::low_level::emulate_default_handler;
 
-use crate::backend::keys::last_apply;
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, StockHint};
 use crate::base::url::Urls;
@@ -21,13 +20,14 @@ use crate::cli::connection::{ConnectionFlags, variable};
 use crate::cli::console::Console;
 use crate::cli::file::{self, LoadedTopology};
 use crate::cli::{Exit, block_on, until_interrupted};
-use crate::cluster::member::{Health, Role};
-use crate::cluster::observation::Observation;
-use crate::drivers::{ClusterIdentity, EtcdctlHosts, PASSWORD_VARIABLES};
-use crate::etcd::Settings;
 use crate::gather::look::look;
+use crate::live::drivers::{ClusterIdentity, EtcdctlHosts, PASSWORD_VARIABLES};
+use crate::live::etcd::Settings;
+use crate::live::records::last_apply;
+use crate::model::cluster::member::{Health, Role};
+use crate::model::cluster::observation::Observation;
+use crate::model::topology::{DriverKind, PLACEHOLDER_NAME, Topology};
 use crate::report::code;
-use crate::topology::{DriverKind, PLACEHOLDER_NAME, Topology};
 
 use command::{EtcdctlCommand, empty_login};
 

@@ -11,22 +11,22 @@ use std::path::{Path, PathBuf, absolute};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 
-use crate::backend::journal;
 use crate::base::finding::{Code, Finding};
 use crate::base::input::{Decoded, Input, decode};
 use crate::base::json;
 use crate::base::text::sha256;
 use crate::cli::console::Console;
-use crate::cluster::op::Op;
-use crate::drivers::Machines;
-use crate::evidence::debug_log;
-use crate::evidence::recording::Recording;
-use crate::evidence::secret_values::{self, Secrets};
-use crate::format1;
+use crate::live::debug_log;
+use crate::live::drivers::Machines;
+use crate::live::journal;
+use crate::model::cluster::op::Op;
+use crate::model::evidence::recording::Recording;
+use crate::model::evidence::secret_values::{self, Secrets};
+use crate::model::topology::{self, Driver, SharedFiles, Topology, TopologyContents, TopologyFile};
 use crate::plan::Plan;
+use crate::report::format1;
 use crate::report::journal_line::ParsedJournalLine;
 use crate::report::{PlanView, pasteable_commands};
-use crate::topology::{self, Driver, SharedFiles, Topology, TopologyContents, TopologyFile};
 
 pub(super) use write::{check_is_new, create, read_back, replace, save};
 

@@ -17,8 +17,8 @@ use futures_util::stream::iter;
 use crate::base::finding::{Code, Finding};
 use crate::cli::console::Console;
 use crate::cli::file::{self, LoadedTopology};
+use crate::model::topology::{self, TopologyContents};
 use crate::report::code;
-use crate::topology::{self, TopologyContents};
 
 pub(crate) use changed::ChangedPaths;
 pub(crate) use duplicates::DuplicateDetector;

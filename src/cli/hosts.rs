@@ -6,28 +6,30 @@ use std::env;
 use std::path::{Path, absolute};
 use std::sync::Arc;
 
-use crate::backend::keys::last_apply;
 use crate::base::finding::{Code, Finding};
 use crate::base::help::StockHint;
 use crate::base::url::{Url, Urls};
 use crate::cli::args::HostLoginFlags;
 use crate::cli::console::Console;
 use crate::cli::file::{self, LoadedTopology};
-use crate::cluster::member::Name;
-use crate::cluster::observation::Observation;
 use crate::diagnosis::outage::{HostEvidence, HostVerdict, RemedyPlanInput};
-use crate::drivers::Dialer;
-use crate::drivers::Machines;
-use crate::etcd::Cluster;
-use crate::evidence::discovered_route::DiscoveredRoute;
-use crate::evidence::hosts::ProbeScope;
-use crate::evidence::hosts::{MemberSite, MemberSites, RejectedClient, StoredCluster};
-use crate::evidence::recording::{Evidence, Recording};
-use crate::evidence::settings_record::{SettingsBase, SettingsRecord};
 use crate::gather::look::while_logging_in;
+use crate::live::drivers::Dialer;
+use crate::live::drivers::Machines;
+use crate::live::etcd::Cluster;
+use crate::live::records::last_apply;
+use crate::model::cluster::member::Name;
+use crate::model::cluster::observation::Observation;
+use crate::model::evidence::discovered_route::DiscoveredRoute;
+use crate::model::evidence::hosts::ProbeScope;
+use crate::model::evidence::hosts::{MemberSite, MemberSites, RejectedClient, StoredCluster};
+use crate::model::evidence::recording::{Evidence, Recording};
+use crate::model::evidence::settings_record::{SettingsBase, SettingsRecord};
+use crate::model::topology::{
+    Connect, Driver, DriverKind, Host, MemberSpec, Ssh, Topology, TopologyFile,
+};
 use crate::plan::start_settings::with_reverts;
 use crate::report::adopt::{self, ReachedHosts};
-use crate::topology::{Connect, Driver, DriverKind, Host, MemberSpec, Ssh, Topology, TopologyFile};
 
 /// The inputs that a command uses to find the hosts and log in to them.
 #[derive(Clone, Copy)]

@@ -11,10 +11,10 @@ use crate::base::url::is_loopback;
 use crate::cli::args::{InitArgs, address};
 use crate::cli::console::Console;
 use crate::cli::{Exit, default_file, file, hosts};
+use crate::live::supplies::issue::new_authority;
+use crate::model::topology::{self, Ssh};
 use crate::report::init::FirstFile;
 use crate::report::{code, counted};
-use crate::supplies::issue::new_authority;
-use crate::topology::{self, Ssh};
 
 const RELEASES: &str = "https://github.com/etcd-io/etcd/releases/download";
 

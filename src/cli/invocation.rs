@@ -9,10 +9,10 @@ use std::{env, fmt, iter};
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Command};
 
-use crate::backend::journal;
 use crate::base::finding::{Finding, Severity};
 use crate::base::help::{Hint, HintCheckStatus, HintCommand, HintSubcommand, StockHint};
 use crate::cli::fleet::is_many;
+use crate::live::journal;
 use crate::report::pasteable_commands::{self, is_shown_as_it_is};
 
 /// The clap id of the positional argument that names the topology file.

@@ -5,9 +5,6 @@ mod files;
 
 use std::path::{Path, absolute};
 
-use crate::access::chain::Trust;
-use crate::access::clients::{client_authorities, server_authorities};
-use crate::access::port::AllowedNames;
 use crate::base::amount::{day, now, seconds};
 use crate::base::finding::{Code, Finding};
 use crate::base::local_path::local_path;
@@ -17,14 +14,17 @@ use crate::cli::args::IssueArgs;
 use crate::cli::console::Console;
 use crate::cli::file::{self, LoadedTopology};
 use crate::cli::fleet::resolved;
-use crate::drivers::LoginTerminal as _;
-use crate::evidence::hosts::{Certificate, variables};
+use crate::live::drivers::LoginTerminal as _;
+use crate::live::supplies::Supplies;
+use crate::live::supplies::issue::Application;
+use crate::model::access::chain::Trust;
+use crate::model::access::clients::{client_authorities, server_authorities};
+use crate::model::access::port::AllowedNames;
+use crate::model::evidence::hosts::{Certificate, variables};
+use crate::model::topology::{LONGEST_LIFETIME, SHORTEST_LIFETIME, Tls, TlsSide, Topology};
 use crate::plan::start_settings::tls_defaults::MEMBER_MARKER;
 use crate::report::adopt::scalar;
 use crate::report::code;
-use crate::supplies::Supplies;
-use crate::supplies::issue::Application;
-use crate::topology::{LONGEST_LIFETIME, SHORTEST_LIFETIME, Tls, TlsSide, Topology};
 
 use files::{ApplicationFiles, ApplicationKey};
 

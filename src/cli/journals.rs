@@ -2,12 +2,12 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::backend::journal;
 use crate::base::finding::{Code, Finding};
 use crate::cli::file::{self, unreadable};
+use crate::live::journal;
+use crate::live::storage::entries;
 use crate::report::journal_line::JournalLineKind;
 use crate::report::runs::{PastRun, RunResult};
-use crate::storage::entries;
 
 /// Returns the sorted paths of the user's journals for all clusters.
 pub(super) fn all() -> Result<Vec<PathBuf>, Finding> {

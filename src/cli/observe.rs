@@ -1,6 +1,5 @@
 //! `etcdplan observe`: records clusters, so that `plan --live` needs no access to them.
 
-use crate::backend::keys::last_apply;
 use crate::base::amount::now;
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag};
@@ -11,13 +10,14 @@ use crate::cli::console::Console;
 use crate::cli::file::{self, LoadedTopology};
 use crate::cli::fleet::{self, Fleet, FleetFile};
 use crate::cli::{Exit, block_on};
-use crate::etcd::Cluster;
-use crate::evidence::fleet_recording::{RecordedCluster, RecordedState};
-use crate::evidence::hosts::ProbeScope;
-use crate::evidence::hosts::ProbedEntry;
-use crate::evidence::recording::Recording;
 use crate::gather::look::while_logging_in;
 use crate::gather::{self, TopologyWithHosts};
+use crate::live::etcd::Cluster;
+use crate::live::records::last_apply;
+use crate::model::evidence::fleet_recording::{RecordedCluster, RecordedState};
+use crate::model::evidence::hosts::ProbeScope;
+use crate::model::evidence::hosts::ProbedEntry;
+use crate::model::evidence::recording::Recording;
 use crate::report::code;
 
 pub(super) fn run(args: &ObserveArgs, console: Console) -> Result<Exit, Vec<Finding>> {

@@ -8,12 +8,12 @@ use crate::cli::connection::{ConnectionFlags, Overrides};
 use crate::cli::console::Console;
 use crate::cli::file::LoadedTopology;
 use crate::cli::{fleet, unfinished};
-use crate::drivers::Machines;
-use crate::etcd::Cluster;
 use crate::gather::planning::{plan_live, wait_for_defragmentation};
-use crate::host_checks::verdict::HostCheck;
+use crate::live::drivers::Machines;
+use crate::live::etcd::Cluster;
 use crate::plan::{Plan, diff};
 use crate::planner::cluster_identity::offer_bootstrap;
+use crate::planner::host_readiness::verdict::HostCheck;
 use crate::planner::plan_or_fetch::EvidenceFlags;
 use crate::planner::request::{ChangeRequest, DriftMode, PlanRequest, PlanTask};
 

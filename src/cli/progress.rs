@@ -25,10 +25,10 @@ use crate::base::finding::{Code, Finding, Severity};
 use crate::cli::activity::{self, Activity};
 use crate::cli::console::Console;
 use crate::cli::diagnostic::is_unicode;
-use crate::cluster::action::Action;
-use crate::cluster::op::Op;
-use crate::cluster::quorum::Standing;
-use crate::drivers::{CopyProgress, Script};
+use crate::live::drivers::{CopyProgress, Script};
+use crate::model::cluster::action::Action;
+use crate::model::cluster::op::Op;
+use crate::model::cluster::quorum::Standing;
 use crate::plan::Plan;
 use crate::report::{bare, checked_title, counted};
 

@@ -7,9 +7,9 @@ use crate::base::finding::{Code, Finding};
 use crate::base::input::Input;
 use crate::cli::file;
 use crate::cli::fleet::{FileNames, FleetFile, resolved};
-use crate::evidence::fleet_recording::RecordedCluster;
-use crate::evidence::recording::Recording;
-use crate::plan_checks::duplicate_files::{ClusterIdentity, ClusterIndex};
+use crate::model::evidence::fleet_recording::RecordedCluster;
+use crate::model::evidence::recording::Recording;
+use crate::planner::likely_mistakes::duplicate_files::{ClusterIdentity, ClusterIndex};
 
 /// What `--live` names.
 pub(crate) enum Recordings {

@@ -10,13 +10,13 @@ use crate::cli::console::Console;
 use crate::cli::file::{self, LoadedTopology};
 use crate::cli::output::{PlanResults, print, report_for};
 use crate::cli::{Exit, block_on, until_interrupted};
-use crate::evidence::v2::{self, V2KeysReport};
 use crate::gather::planning::plan_recovery;
+use crate::live::storage::{WalReplay, inspection, possible_loss};
+use crate::model::evidence::v2::{self, V2KeysReport};
 use crate::plan::Plan;
 use crate::planner::plan_or_fetch::EvidenceFlags;
 use crate::planner::procedures::recovery::repeated::check_backup;
 use crate::report::{Depth, text};
-use crate::storage::{WalReplay, inspection, possible_loss};
 
 use request::{LostCluster, RecoveryRequest};
 

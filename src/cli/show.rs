@@ -4,15 +4,15 @@ use std::path::Path;
 
 use serde_json::json;
 
-use crate::backend::journal;
 use crate::base::finding::{Code, Finding};
 use crate::base::text::Text;
 use crate::cli::args::{PlanOutputFormat, ShowArgs};
 use crate::cli::console::Console;
 use crate::cli::output::{PlanResults, fail, print};
 use crate::cli::{Exit, file, journals};
-use crate::format1;
+use crate::live::journal;
 use crate::plan::Plan;
+use crate::report::format1;
 use crate::report::journal_line::{JournalLineKind, ParsedJournalLine};
 use crate::report::runs::{PastRun, action_line};
 use crate::report::{OUTPUT_VERSION, PlanView, counted};

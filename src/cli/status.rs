@@ -16,9 +16,9 @@ use crate::cli::console::Console;
 use crate::cli::file::LoadedTopology;
 use crate::cli::fleet::{self, Fleet, FleetFile};
 use crate::cli::{Exit, block_on, hosts, unfinished, until_interrupted};
-use crate::etcd::Cluster;
-use crate::evidence::last_change::CiRun;
 use crate::gather::status::examine;
+use crate::live::etcd::Cluster;
+use crate::model::record::last_change::CiRun;
 use crate::report::{
     ClusterStatus, Depth, FleetClusterStatus, HostStatus, OUTPUT_VERSION, code, diagnostics, text,
 };

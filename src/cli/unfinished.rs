@@ -3,17 +3,17 @@
 use std::cmp::Reverse;
 use std::path::Path;
 
-use crate::backend::journal;
 use crate::base::finding::{Code, Finding, Severity};
 use crate::base::input::{Input, decode};
 use crate::cli::file::{self, LoadedTopology};
 use crate::cli::hosts::ExaminedHosts;
 use crate::cli::journals;
-use crate::cluster::observation::Observation;
-use crate::cluster::op::Op;
 use crate::diagnosis::unfinished::{LocalRun, UnfinishedApply};
-use crate::etcd::Cluster;
-use crate::evidence::hosts::MemberSites;
+use crate::live::etcd::Cluster;
+use crate::live::journal;
+use crate::model::cluster::observation::Observation;
+use crate::model::cluster::op::Op;
+use crate::model::evidence::hosts::MemberSites;
 use crate::plan::Plan;
 use crate::planner::unfinished::UnfinishedWork;
 use crate::report::ClusterStatus;

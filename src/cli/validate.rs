@@ -8,9 +8,9 @@ use crate::cli::Exit;
 use crate::cli::args::{ValidateArgs, ValidateFormat};
 use crate::cli::console::Console;
 use crate::cli::fleet::Fleet;
-use crate::plan_checks::invalid_settings::{fail_validation, problems_in};
+use crate::model::topology::TopologyContents;
+use crate::planner::likely_mistakes::invalid_settings::{fail_validation, problems_in};
 use crate::report::{Report, diagnostics, failure, github};
-use crate::topology::TopologyContents;
 
 pub(super) fn run(args: &ValidateArgs, console: Console) -> Result<Exit, Vec<Finding>> {
     let paths = [&args.files[..], &args.file].concat();

@@ -3,10 +3,10 @@
 use super::differing_settings::difference;
 use crate::base::finding::{Code, Finding};
 use crate::base::url::Url;
-use crate::cluster::member::Health;
-use crate::cluster::observation::{LiveMember, Observation};
-use crate::etcd_config::{SettingName, SettingValues, UnsupportedSetting, urls};
-use crate::evidence::hosts::{HostFacts, MemberSites};
+use crate::model::cluster::member::Health;
+use crate::model::cluster::observation::{LiveMember, Observation};
+use crate::model::etcd_config::{SettingName, SettingValues, UnsupportedSetting, urls};
+use crate::model::evidence::hosts::{HostFacts, MemberSites};
 
 /// The settings that clients notice, each with etcd's default. `differing_settings.rs` compares the limits of a request.
 const CLIENT_FACING: [(&str, &str); 11] = [

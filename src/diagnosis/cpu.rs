@@ -11,8 +11,8 @@ use crate::base::amount::{Size, age, latency};
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, InspectionSubject};
 use crate::base::text::listed;
-use crate::evidence::examination::{Examination, ExaminedMember};
-use crate::evidence::speed::{ProcessMetrics, SpeedMetrics};
+use crate::model::evidence::examination::{Examination, ExaminedMember};
+use crate::model::evidence::speed::{ProcessMetrics, SpeedMetrics};
 
 /// The delay that counts as a pause: half of the period in which Linux enforces a CPU limit.
 const PAUSE: Duration = Duration::from_millis(50);

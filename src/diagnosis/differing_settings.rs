@@ -7,8 +7,8 @@ use crate::base::amount::{Size, age};
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag, HintSubcommand};
 use crate::base::text::listed;
-use crate::etcd_config::SettingName;
-use crate::evidence::examination::{Examination, ExaminedSettingsSource};
+use crate::model::etcd_config::SettingName;
+use crate::model::evidence::examination::{Examination, ExaminedSettingsSource};
 
 pub(super) const DEFAULT_HEARTBEAT_MILLISECONDS: u64 = 100;
 

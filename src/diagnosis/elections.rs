@@ -5,8 +5,8 @@ use crate::base::amount::age;
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, InspectionSubject};
 use crate::base::text::listed;
-use crate::evidence::examination::{Examination, LastApplyStatus};
-use crate::evidence::speed::{Counter, SpeedMetrics};
+use crate::model::evidence::examination::{Examination, LastApplyStatus};
+use crate::model::evidence::speed::{Counter, SpeedMetrics};
 
 /// The number of leader changes within 15 minutes at which etcd's monitoring mixin alerts.
 const CHANGES: u64 = 4;

@@ -11,10 +11,10 @@ use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag, HintSubcommand};
 use crate::base::text::listed;
 use crate::base::version::Version;
-use crate::etcd_config::SettingName;
-use crate::evidence::examination::Examination;
-use crate::evidence::hosts::{MemberSite, variables};
-use crate::topology::Topology;
+use crate::model::etcd_config::SettingName;
+use crate::model::evidence::examination::Examination;
+use crate::model::evidence::hosts::{MemberSite, variables};
+use crate::model::topology::Topology;
 
 /// The size at which etcd starts a new WAL file (`SegmentSizeBytes` in `wal.go`).
 const FILE_BYTES: u64 = 64_000_000;

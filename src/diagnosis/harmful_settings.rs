@@ -1,12 +1,12 @@
-//! Applies the rules of `etcd_config/rules.rs` to the settings that the members run with.
+//! Applies the rules of `model/etcd_config/rules.rs` to the settings that the members run with.
 
 use super::SETTING_SOURCES;
 use crate::base::finding::Finding;
-use crate::etcd_config::{
+use crate::model::etcd_config::{
     MemberSettings, SettingEffect, SettingName, SettingProblem, SettingValues,
 };
-use crate::evidence::examination::{Examination, ExaminedMember};
-use crate::plan_checks::invalid_settings::{ProblemsByMember, warning};
+use crate::model::evidence::examination::{Examination, ExaminedMember};
+use crate::planner::likely_mistakes::invalid_settings::{ProblemsByMember, warning};
 
 pub(super) fn findings(examination: &Examination) -> Vec<Finding> {
     let (mut on_hosts, mut inferred) = (ProblemsByMember::default(), ProblemsByMember::default());

@@ -7,8 +7,8 @@ use std::time::Duration;
 use super::{FlaggedMembers, cpu, finding, log_hint, slow_disk, slow_links};
 use crate::base::amount::{age, latency};
 use crate::base::finding::{Code, Finding, Severity};
-use crate::evidence::examination::{Examination, ExaminedMember};
-use crate::evidence::speed::{Counter, ReadLatencies};
+use crate::model::evidence::examination::{Examination, ExaminedMember};
+use crate::model::evidence::speed::{Counter, ReadLatencies};
 
 /// The longest acceptable wait for a linearizable read, before allowing for network latency. etcd's monitoring mixin
 /// uses this limit for all requests.

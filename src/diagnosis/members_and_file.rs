@@ -1,9 +1,9 @@
 //! Compares the live members with the topology file.
 
 use crate::base::finding::{Code, Finding};
-use crate::cluster::observation::{LiveMember, Observation};
+use crate::model::cluster::observation::{LiveMember, Observation};
+use crate::model::topology::{MemberSpec, Topology};
 use crate::plan::diff::pair::{Pairing, pair};
-use crate::topology::{MemberSpec, Topology};
 
 /// Returns a one-line warning if the members differ from the file. It does not affect the exit code, because the file
 /// is ahead of the cluster before every change.

@@ -2,7 +2,7 @@
 
 use super::FlaggedMembers;
 use crate::base::finding::{Code, Finding};
-use crate::evidence::examination::Examination;
+use crate::model::evidence::examination::Examination;
 
 /// Warns about members that serve unauthenticated reads. This is not an error, because a firewall may be enough, and
 /// `doctor` cannot see whom it lets through.

@@ -27,17 +27,17 @@ mod unused_data;
 use serde::{Deserialize, Serialize};
 
 use crate::base::finding::{Code, Finding, Severity};
-use crate::cluster::member::{ClusterId, Health, MemberId};
-use crate::cluster::observation::{LiveMember, Observation};
-use crate::evidence::hosts::{
+use crate::model::cluster::member::{ClusterId, Health, MemberId};
+use crate::model::cluster::observation::{LiveMember, Observation};
+use crate::model::evidence::hosts::{
     EtcdProcessState, HostReport, MemberSite, MemberSites, RejectedClient, SiteProbeResult,
     WalOwner,
 };
-use crate::evidence::recording::Evidence;
-use crate::evidence::settings_record::SettingsBase;
-use crate::host_checks::start_obstacles::FailureCause;
+use crate::model::evidence::recording::Evidence;
+use crate::model::evidence::settings_record::SettingsBase;
+use crate::model::topology::{MemberSpec, Topology, TopologyFile};
 use crate::plan::job::Job;
-use crate::topology::{MemberSpec, Topology, TopologyFile};
+use crate::planner::host_readiness::start_obstacles::FailureCause;
 
 pub(crate) use crash::describe_crash;
 pub(crate) use dead_end::{EndpointRejections, RunningStart};

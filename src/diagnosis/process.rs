@@ -7,8 +7,8 @@ use crate::base::amount::Size;
 use crate::base::finding::{Code, Finding};
 use crate::base::help::Hint;
 use crate::base::text::listed;
-use crate::evidence::examination::{Contact, Examination, ExaminedMember};
-use crate::evidence::speed::ProcessMetrics;
+use crate::model::evidence::examination::{Contact, Examination, ExaminedMember};
+use crate::model::evidence::speed::ProcessMetrics;
 
 /// The number of file descriptors that etcd reserves for itself. Clients get only the rest (`reservedInternalFDNum` in
 /// `embed`).

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag, HintSubcommand};
-use crate::cluster::member::MemberId;
-use crate::cluster::observation::{LiveMember, Observation};
-use crate::evidence::last_change::RecordedFailure;
+use crate::model::cluster::member::MemberId;
+use crate::model::cluster::observation::{LiveMember, Observation};
+use crate::model::record::last_change::RecordedFailure;
 
 /// Returns a warning for each running member that has rejected a write, and has not restarted since.
 pub(crate) fn rejected_writes(

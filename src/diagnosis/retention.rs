@@ -4,8 +4,8 @@ use super::{FlaggedMembers, finding, harmful_settings};
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag, HintSubcommand};
 use crate::base::text::Text;
-use crate::etcd_config::{CompactionRetention, SettingEffect};
-use crate::evidence::examination::{Examination, ExaminedSettings};
+use crate::model::etcd_config::{CompactionRetention, SettingEffect};
+use crate::model::evidence::examination::{Examination, ExaminedSettings};
 
 /// The interval between auto-compactions in `revision` mode.
 const REVISION_PERIOD_SECONDS: u64 = 5 * 60;

@@ -1,12 +1,12 @@
 //! Replaces what `doctor` has inferred about the members' settings with what their hosts show.
 
 use super::outage::HostEvidence;
-use crate::evidence::examination::{
+use crate::model::evidence::examination::{
     AbsentSettings, Examination, ExaminedSettings, ExaminedSettingsSource,
 };
-use crate::evidence::hosts::HostFacts;
-use crate::host_checks::start_obstacles::current_problems;
-use crate::topology::Topology;
+use crate::model::evidence::hosts::HostFacts;
+use crate::model::topology::Topology;
+use crate::planner::host_readiness::start_obstacles::current_problems;
 
 /// Adds the settings of each member whose host was read to the examination, with the problems in them.
 pub(crate) fn add_settings_on_hosts(

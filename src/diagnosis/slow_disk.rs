@@ -11,9 +11,9 @@ use crate::base::amount::{Size, latency};
 use crate::base::finding::{Code, Finding, Severity};
 use crate::base::help::{Hint, HintSubcommand};
 use crate::base::text::listed;
-use crate::evidence::examination::{Contact, Examination, ExaminedMember};
-use crate::evidence::histogram::Histogram;
-use crate::evidence::speed::{Latency, SpeedMetrics};
+use crate::model::evidence::examination::{Contact, Examination, ExaminedMember};
+use crate::model::evidence::histogram::Histogram;
+use crate::model::evidence::speed::{Latency, SpeedMetrics};
 
 /// A disk sync counts as a stall if it takes this many times the operation's latency limit.
 const STALL: u32 = 5;

@@ -14,9 +14,9 @@ use crate::base::amount::latency;
 use crate::base::finding::{Code, Finding, Severity};
 use crate::base::help::{Hint, HintFlag, HintSubcommand};
 use crate::base::text::listed;
-use crate::evidence::examination::{Examination, ExaminedMember};
-use crate::evidence::histogram::Histogram;
-use crate::evidence::speed::{Latency, ReadLatencies, SpeedMetrics};
+use crate::model::evidence::examination::{Examination, ExaminedMember};
+use crate::model::evidence::histogram::Histogram;
+use crate::model::evidence::speed::{Latency, ReadLatencies, SpeedMetrics};
 
 /// The number of probes that etcd records at a time: one on a connection that stays open, and one on a new connection.
 const PAIR: u64 = 2;

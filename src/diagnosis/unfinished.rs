@@ -3,10 +3,10 @@
 use crate::base::finding::{Code, Finding, Severity};
 use crate::base::help::{Hint, HintCheckStatus, HintStep, HintTask};
 use crate::base::text::{Text, listed};
-use crate::cluster::member::Name;
-use crate::cluster::observation::LiveMember;
 use crate::diagnosis::outage::{HostVerdict, IncidentRemedy};
-use crate::host_checks::start_obstacles::FailureCause;
+use crate::model::cluster::member::Name;
+use crate::model::cluster::observation::LiveMember;
+use crate::planner::host_readiness::start_obstacles::FailureCause;
 use crate::planner::unfinished::{RestoreStage, UnfinishedWork};
 
 /// The work that an apply has left unfinished, with the local journal's record of that run.

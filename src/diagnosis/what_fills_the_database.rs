@@ -6,8 +6,8 @@ use crate::base::amount::{Size, age};
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag, HintSubcommand};
 use crate::base::text::listed;
-use crate::evidence::examination::{DatabaseState, Examination};
-use crate::evidence::keyspace::{Keyspace, NamedUsage};
+use crate::model::evidence::examination::{DatabaseState, Examination};
+use crate::model::evidence::keyspace::{Keyspace, NamedUsage};
 
 /// The smallest amount of space worth reporting, in bytes.
 const NOTABLE: u64 = 8 << 20;

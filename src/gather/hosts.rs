@@ -4,10 +4,12 @@ use std::collections::BTreeSet;
 
 use futures_util::future::join_all;
 
-use crate::backend::HostOperations;
-use crate::host_checks::provisioning::{self, Need, Provisions};
-use crate::host_checks::verdict::{HostCheck, check_disks_for_upgrade, needs_disks_for_upgrade};
+use crate::live::backend::HostOperations;
 use crate::plan::Plan;
+use crate::planner::host_readiness::provisioning::{self, Need, Provisions};
+use crate::planner::host_readiness::verdict::{
+    HostCheck, check_disks_for_upgrade, needs_disks_for_upgrade,
+};
 
 /// Checks every host that a plan touches. If the plan lists the settings to write, only those are approved.
 pub async fn check_hosts(plan: &Plan, hosts: &mut impl HostOperations) -> HostCheck {

@@ -1,13 +1,13 @@
 //! Gathers what it takes to compare the file with the cluster after a run.
 
-use crate::backend::keys::{installs, last_apply};
-use crate::backend::{Etcd, HostOperations};
 use crate::base::finding::{Code, Finding};
-use crate::cluster::observation::Observation;
-use crate::evidence::hosts::{MemberSites, ProbeScope};
-use crate::evidence::installs::InstallRecords;
-use crate::evidence::recording::{Evidence, Recording};
 use crate::gather::{TopologyWithHosts, host_facts, local_settings};
+use crate::live::backend::{Etcd, HostOperations};
+use crate::live::records::{installs, last_apply};
+use crate::model::cluster::observation::Observation;
+use crate::model::evidence::hosts::{MemberSites, ProbeScope};
+use crate::model::evidence::installs::InstallRecords;
+use crate::model::evidence::recording::{Evidence, Recording};
 use crate::plan::Plan;
 use crate::planner::left_undone::find;
 use crate::planner::request::PlanRequest;

@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use futures_util::future::{join, join_all};
 
-use crate::backend::{Etcd, HostOperations};
 use crate::base::background::with_background;
 use crate::base::finding::{Code, Finding, Severity};
 use crate::base::help::{HintPremise, HintTask};
 use crate::base::url::Urls;
-use crate::cluster::member::Health;
-use crate::cluster::observation::{Disturbance, LiveMember, Observation};
-use crate::topology::Topology;
+use crate::live::backend::{Etcd, HostOperations};
+use crate::model::cluster::member::Health;
+use crate::model::cluster::observation::{Disturbance, LiveMember, Observation};
+use crate::model::topology::Topology;
 
 /// How long an election may take. A voter waits up to two election timeouts, each 1 s by default and 5 s in
 /// deployments tuned for slow disks.

@@ -7,22 +7,22 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::future::{join, join_all};
 
-use crate::backend::{Etcd, HostOperations};
 use crate::base::finding::Finding;
 use crate::base::url::Url;
-use crate::cluster::member::{ClusterId, MemberId, Name};
-use crate::cluster::observation::{LiveMember, Observation};
-use crate::cluster::op::DataLocation;
-use crate::cluster::survey::Survey;
-use crate::evidence::intent::BegunRecovery;
-use crate::evidence::lost_members::{HostWait, LostMemberTraces, OldHost, PeerPort};
+use crate::live::backend::{Etcd, HostOperations};
+use crate::model::cluster::member::{ClusterId, MemberId, Name};
+use crate::model::cluster::observation::{LiveMember, Observation};
+use crate::model::cluster::op::DataLocation;
+use crate::model::cluster::survey::Survey;
+use crate::model::evidence::lost_members::{HostWait, LostMemberTraces, OldHost, PeerPort};
+use crate::model::record::intent::BegunRecovery;
+use crate::model::topology::Topology;
 use crate::plan::Plan;
 use crate::plan::job::Job;
 use crate::plan::purpose::PlanPurpose;
 use crate::planner::procedures::recovery::lost_members::{
     given_up, refusal, refusal_after_recovery,
 };
-use crate::topology::Topology;
 
 /// Asks the old host and the peer port of each member that the plan gives up, unless its traces are `known`. All waits
 /// overlap.

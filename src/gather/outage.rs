@@ -4,13 +4,13 @@ use crate::base::finding::{Code, Finding};
 use crate::base::help::{
     Hint, HintFlag, HintMembers, HintPremise, HintSubcommand, HintTask, StockHint,
 };
-use crate::evidence::recording::Recording;
 use crate::gather::look::is_no_answer;
+use crate::model::evidence::recording::Recording;
+use crate::model::topology::{MemberSpec, Topology};
 use crate::plan::Plan;
 use crate::plan::caveats::Caveat;
 use crate::planner::request::{ChangeRequest, PlanRequest, PlanTask};
 use crate::planner::situation::Situation;
-use crate::topology::{MemberSpec, Topology};
 
 /// A plan, or why there is none.
 pub(super) type PlanResult = Result<Plan, Vec<Finding>>;

@@ -2,23 +2,24 @@
 
 use std::time::Duration;
 
-use crate::backend::{Etcd, HostOperations};
 use crate::base::finding::{Code, Finding};
 use crate::base::help::Hint;
 use crate::base::json;
-use crate::cluster::observation::Observation;
-use crate::evidence::hosts::{MemberSites, ProbeScope};
-use crate::evidence::recording::Recording;
-use crate::evidence::remains::RecoveryEvidence;
-use crate::evidence::unread_keys::UnreadKeys;
 use crate::gather::hosts::check_hosts;
 use crate::gather::look::{is_no_answer, while_logging_in};
 use crate::gather::outage::{self, PlanResult};
 use crate::gather::remains::survey;
 use crate::gather::{self, TopologyWithHosts, lost_members};
-use crate::host_checks::tls_files;
-use crate::host_checks::verdict::HostCheck;
+use crate::live::backend::{Etcd, HostOperations};
+use crate::model::cluster::observation::Observation;
+use crate::model::evidence::hosts::{MemberSites, ProbeScope};
+use crate::model::evidence::recording::Recording;
+use crate::model::evidence::remains::RecoveryEvidence;
+use crate::model::evidence::unread_keys::UnreadKeys;
+use crate::model::topology::TopologyFile;
 use crate::plan::Plan;
+use crate::planner::host_readiness::tls_files;
+use crate::planner::host_readiness::verdict::HostCheck;
 use crate::planner::plan_or_fetch::{
     Decision, EvidenceFlags, EvidenceKind, Gathered, MissingEvidence,
 };
@@ -26,7 +27,6 @@ use crate::planner::procedures::certificate_repair;
 use crate::planner::repairs;
 use crate::planner::request::{DriftMode, PlanRequest, PlanTask};
 use crate::planner::situation::Situation;
-use crate::topology::TopologyFile;
 
 /// Observes the cluster, fetches whatever else the request needs, and returns its plan with the last check of its
 /// hosts.

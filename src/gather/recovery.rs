@@ -1,18 +1,18 @@
 //! Plans what `apply -f` does with the flags of a recovery: that recovery, or what an earlier run has left of it.
 
-use crate::backend::keys::last_apply;
-use crate::backend::{Etcd, HostOperations};
 use crate::base::finding::Finding;
-use crate::evidence::recording::Recording;
 use crate::gather::lost_members;
 use crate::gather::planning::{plan_live, plan_recovery};
-use crate::host_checks::verdict::HostCheck;
+use crate::live::backend::{Etcd, HostOperations};
+use crate::live::records::last_apply;
+use crate::model::evidence::recording::Recording;
+use crate::model::topology::{TopologyFile, check_policy};
 use crate::plan::Plan;
+use crate::planner::host_readiness::verdict::HostCheck;
 use crate::planner::plan_or_fetch::EvidenceFlags;
 use crate::planner::procedures::recovery::repeated::{self, RecoveredCluster};
 use crate::planner::procedures::recovery::serving;
 use crate::planner::request::{PlanRequest, PlanTask};
-use crate::topology::{TopologyFile, check_policy};
 
 /// A plan for `apply -f`, with what it was made from.
 #[derive(Debug)]

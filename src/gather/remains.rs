@@ -5,28 +5,28 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 
-use crate::backend::{Etcd, HostOperations};
 use crate::base::finding::{Code, Finding, Severity};
 use crate::base::url::Url;
-use crate::cluster::member::Name;
-use crate::cluster::observation::{LiveMember, Observation};
-use crate::cluster::quorum::Standing;
-use crate::cluster::survey::{DiskState, Survey};
-use crate::etcd::backup_source;
-use crate::evidence::disks::DiskInspections;
-use crate::evidence::recording::Recording;
-use crate::evidence::remains::{HalfDoneRestore, RecoveryEvidence};
-use crate::evidence::v2::{Inspection, V2KeysReport};
 use crate::gather::look::{
     START, look_until_settled, while_logging_in, while_watching_for_silence,
 };
 use crate::gather::{lost_members, resolve_host_names};
+use crate::live::backend::{Etcd, HostOperations};
+use crate::live::etcd::backup_source;
+use crate::model::cluster::member::Name;
+use crate::model::cluster::observation::{LiveMember, Observation};
+use crate::model::cluster::quorum::Standing;
+use crate::model::cluster::survey::{DiskState, Survey};
+use crate::model::evidence::disks::DiskInspections;
+use crate::model::evidence::recording::Recording;
+use crate::model::evidence::remains::{HalfDoneRestore, RecoveryEvidence};
+use crate::model::evidence::v2::{Inspection, V2KeysReport};
+use crate::model::topology::{MemberSpec, Topology};
 use crate::plan::Plan;
 use crate::plan::purpose::PlanPurpose;
 use crate::planner::make::make;
 use crate::planner::procedures::recovery::{loss, unconfigured_data};
 use crate::planner::request::{PlanRequest, PlanTask};
-use crate::topology::{MemberSpec, Topology};
 
 /// How long the disks of a survey count as current. That covers planning, and not an operator who reads the plan.
 const DISKS_LAST: Duration = Duration::from_secs(10);

@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use crate::backend::Etcd;
-use crate::backend::keys::{installs, last_apply};
 use crate::base::finding::Finding;
-use crate::cluster::observation::Observation;
 use crate::diagnosis::{members_differ, rejected_writes};
 use crate::gather::look::{explain_silence, look};
+use crate::live::backend::Etcd;
+use crate::live::records::{installs, last_apply};
+use crate::model::cluster::observation::Observation;
+use crate::model::topology::Topology;
 use crate::report::ClusterStatus;
-use crate::topology::Topology;
 
 /// Observes the cluster, and returns its status with all problems found. `verifies` also compares the members' hashes.
 pub async fn examine(

@@ -1,9 +1,9 @@
 //! Reads what the cluster's keys say about an unfinished apply.
 
-use crate::backend::Etcd;
-use crate::backend::keys::last_apply;
-use crate::evidence::settings_record::SettingsRecord;
 use crate::gather::unfinished_starts;
+use crate::live::backend::Etcd;
+use crate::live::records::last_apply;
+use crate::model::evidence::settings_record::SettingsRecord;
 use crate::planner::unfinished::UnfinishedWork;
 
 impl UnfinishedWork {

@@ -1,9 +1,9 @@
 //! The Kubernetes API servers that a plan starts, and when each may start.
 
-use crate::cluster::member::{Health, Name, Role};
-use crate::cluster::model::ClusterModel;
-use crate::cluster::observation::{Disturbance, Observation};
-use crate::evidence::hosts::ApiServer;
+use crate::model::cluster::member::{Health, Name, Role};
+use crate::model::cluster::model::ClusterModel;
+use crate::model::cluster::observation::{Disturbance, Observation};
+use crate::model::evidence::hosts::ApiServer;
 use crate::plan::{Plan, Step};
 
 /// An API server that a plan starts, after this plan or an unfinished one stopped it.

@@ -4,19 +4,19 @@
 
 use std::collections::BTreeSet;
 
-use crate::cluster::member::{Health, MemberId, Name, Role};
-use crate::cluster::model::ClusterModel;
-use crate::cluster::observation::{Disturbance, LiveMember, Observation};
-use crate::cluster::quorum::Standing;
-use crate::cluster::unhealthy_reason::UnhealthyReason;
-use crate::evidence::hosts::{DataState, WalOwner};
-use crate::evidence::links::{BrokenLink, stand_in};
-use crate::evidence::recording::Recording;
+use crate::model::cluster::member::{Health, MemberId, Name, Role};
+use crate::model::cluster::model::ClusterModel;
+use crate::model::cluster::observation::{Disturbance, LiveMember, Observation};
+use crate::model::cluster::quorum::Standing;
+use crate::model::cluster::unhealthy_reason::UnhealthyReason;
+use crate::model::evidence::hosts::{DataState, WalOwner};
+use crate::model::evidence::links::{BrokenLink, stand_in};
+use crate::model::evidence::recording::Recording;
+use crate::model::topology::{DataPolicy, Topology};
 use crate::plan::diff::ChangeKind;
 use crate::plan::diff::pair::fits;
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::{Plan, Step};
-use crate::topology::{DataPolicy, Topology};
 
 /// Returns the observation to plan moves from: a dead member that the file moves counts as stopped if its data was
 /// found intact on its host.

@@ -7,12 +7,12 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::base::version::Version;
-use crate::cluster::member::{Health, Name};
-use crate::cluster::op::Op;
-use crate::etcd_config::SettingName;
-use crate::evidence::closed_listeners::ClosedListeners;
-use crate::evidence::given_settings::settings_of;
-use crate::evidence::hosts::MemberDrift;
+use crate::model::cluster::member::{Health, Name};
+use crate::model::cluster::op::Op;
+use crate::model::etcd_config::SettingName;
+use crate::model::evidence::closed_listeners::ClosedListeners;
+use crate::model::evidence::given_settings::settings_of;
+use crate::model::evidence::hosts::MemberDrift;
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::{Plan, Step};
 

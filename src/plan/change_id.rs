@@ -6,15 +6,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::json;
 
-use crate::cluster::member::{MemberId, Name, Role};
-use crate::cluster::op::{DataLocation, Op};
-use crate::etcd_config::SettingName;
-use crate::evidence::databases::QUOTA;
-use crate::evidence::given_settings::{ChangedSetting, GivenSettings};
-use crate::evidence::hosts::TlsWrite;
-use crate::evidence::last_change::{LastChange, RecordedStart};
-use crate::evidence::originals::is_placeholder;
-use crate::evidence::reviewed_scope::ReviewedScope;
+use crate::model::cluster::member::{MemberId, Name, Role};
+use crate::model::cluster::op::{DataLocation, Op};
+use crate::model::etcd_config::SettingName;
+use crate::model::evidence::databases::QUOTA;
+use crate::model::evidence::given_settings::{ChangedSetting, GivenSettings};
+use crate::model::evidence::hosts::TlsWrite;
+use crate::model::evidence::originals::is_placeholder;
+use crate::model::record::last_change::{LastChange, RecordedStart};
+use crate::model::record::reviewed_scope::ReviewedScope;
 use crate::plan::caveats::Caveat;
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::start_settings::skippable::are_unrecorded;

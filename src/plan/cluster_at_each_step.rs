@@ -3,13 +3,13 @@
 use std::sync::LazyLock;
 
 use crate::base::finding::{Code, Finding};
-use crate::cluster::member::Name;
-use crate::cluster::model::{ClusterModel, is_same_process};
-use crate::cluster::observation::{LiveMember, Observation};
-use crate::cluster::op::Op;
+use crate::model::cluster::member::Name;
+use crate::model::cluster::model::{ClusterModel, is_same_process};
+use crate::model::cluster::observation::{LiveMember, Observation};
+use crate::model::cluster::op::Op;
 use crate::plan::diff::Change;
+use crate::plan::step_safety::{NamedEvidence, judge};
 use crate::plan::{Plan, Step, assumed_health};
-use crate::safety::{NamedEvidence, judge};
 
 impl Plan {
     /// Returns the model of the cluster after the last step.

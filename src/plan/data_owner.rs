@@ -3,11 +3,11 @@
 use crate::base::amount::Size;
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag, HintPremise, HintTask};
-use crate::cluster::member::{ClusterId, MemberId, Name};
-use crate::cluster::survey::{Disk, DiskState};
-use crate::evidence::disks::{DiskInspections, HostStates};
-use crate::evidence::lost_members::{OldHost, RemainingEtcd};
-use crate::evidence::v2::Inspection;
+use crate::model::cluster::member::{ClusterId, MemberId, Name};
+use crate::model::cluster::survey::{Disk, DiskState};
+use crate::model::evidence::disks::{DiskInspections, HostStates};
+use crate::model::evidence::lost_members::{OldHost, RemainingEtcd};
+use crate::model::evidence::v2::Inspection;
 use crate::plan::job::Job;
 
 /// The bytes that a restore from the log needs for four WAL segments: the etcd that replays the log and the restored

@@ -2,10 +2,10 @@
 
 use crate::base::finding::{Code, Finding};
 use crate::base::text::Text;
-use crate::cluster::op::Op;
+use crate::model::cluster::op::Op;
+use crate::model::topology::DriverKind;
 use crate::plan::Plan;
 use crate::plan::purpose::PlanPurpose;
-use crate::topology::DriverKind;
 
 /// How the warning about a deferred check begins. A saved finding has only its code and its words, and other skipped
 /// checks, which `apply` cannot run either, have the same code.

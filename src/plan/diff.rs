@@ -16,10 +16,10 @@ use serde::{Deserialize, Serialize};
 use crate::base::finding::{Code, Finding};
 use crate::base::spelling::nearest;
 use crate::base::url::Url;
-use crate::cluster::member::{MemberId, Name, Role};
-use crate::cluster::observation::{LiveMember, Machine, Observation};
-use crate::safety::{can_downgrade, goes_back, unreachable_version};
-use crate::topology::{DataPolicy, MemberSpec, Topology};
+use crate::model::cluster::member::{MemberId, Name, Role};
+use crate::model::cluster::observation::{LiveMember, Machine, Observation};
+use crate::model::topology::{DataPolicy, MemberSpec, Topology};
+use crate::plan::step_safety::{can_downgrade, goes_back, unreachable_version};
 
 use move_or_replace::{difference, refuse};
 use pair::{Pairing, pair};

@@ -10,14 +10,14 @@
 use std::collections::BTreeSet;
 
 use crate::base::version::Version;
-use crate::cluster::member::{Health, Role};
-use crate::cluster::model::ClusterModel;
-use crate::cluster::observation::LiveMember;
-use crate::cluster::op::Op;
-use crate::etcd_config::SettingValues;
+use crate::model::cluster::member::{Health, Role};
+use crate::model::cluster::model::ClusterModel;
+use crate::model::cluster::observation::LiveMember;
+use crate::model::cluster::op::Op;
+use crate::model::etcd_config::SettingValues;
+use crate::model::topology::{Hook, Hooks};
 use crate::plan::job::Job;
 use crate::plan::{Plan, Step};
-use crate::topology::{Hook, Hooks};
 
 /// One call of a hook.
 #[derive(Clone, Debug)]

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use crate::base::finding::Finding;
-use crate::evidence::disks::DiskInspections;
-use crate::evidence::hosts::{ApiServer, MemberSites};
+use crate::model::evidence::disks::DiskInspections;
+use crate::model::evidence::hosts::{ApiServer, MemberSites};
 use crate::plan::data_owner::InspectedData;
 use crate::plan::job::Job;
 

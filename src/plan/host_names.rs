@@ -16,13 +16,13 @@ use std::collections::BTreeSet;
 
 use crate::base::finding::{Code, Finding};
 use crate::base::url::{Url, Urls, is_localhost};
-use crate::cluster::member::{Health, Name};
-use crate::cluster::observation::LiveMember;
+use crate::model::cluster::member::{Health, Name};
+use crate::model::cluster::observation::LiveMember;
+use crate::model::topology::{DriverKind, MemberSpec};
 use crate::plan::Plan;
 use crate::plan::Step;
 use crate::plan::listening::Traffic;
 use crate::plan::purpose::PlanPurpose;
-use crate::topology::{DriverKind, MemberSpec};
 
 const NAME_LISTENERS: &str =
     "set the addresses to listen on: `host.listenPeerURLs`, `host.listenClientURLs`";

@@ -4,7 +4,7 @@
 //! does not run the wanted version, or if its host may have another.
 
 use crate::base::version::Version;
-use crate::cluster::member::{Health, Name};
+use crate::model::cluster::member::{Health, Name};
 use crate::plan::Plan;
 use crate::plan::Step;
 use crate::plan::diff::ChangeKind;

@@ -6,19 +6,19 @@ use prost::encoding::encode_varint;
 
 use crate::base::url::Urls;
 use crate::base::version::Version;
-use crate::cluster::action::Action;
-use crate::cluster::member::{ClusterId, Health, Name};
-use crate::cluster::observation::{LiveMember, Observation};
-use crate::cluster::op::{DataLocation, Op};
-use crate::evidence::closed_listeners::ClosedListeners;
-use crate::evidence::hosts::{SettingChange, WalOwner, variables};
-use crate::evidence::originals::{ManagedSettings, StartOriginals};
-use crate::evidence::restored_data::RestoreMarker;
+use crate::model::cluster::action::Action;
+use crate::model::cluster::member::{ClusterId, Health, Name};
+use crate::model::cluster::observation::{LiveMember, Observation};
+use crate::model::cluster::op::{DataLocation, Op};
+use crate::model::evidence::closed_listeners::ClosedListeners;
+use crate::model::evidence::hosts::{SettingChange, WalOwner, variables};
+use crate::model::evidence::originals::{ManagedSettings, StartOriginals};
+use crate::model::evidence::restored_data::RestoreMarker;
+use crate::model::topology::{MemberSpec, SettingsPolicy, Topology};
 use crate::plan::host_names::with_addresses;
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::requirements::NewCluster;
 use crate::plan::{Plan, Step};
-use crate::topology::{MemberSpec, SettingsPolicy, Topology};
 
 /// The work on a host for one step.
 #[derive(Clone, Debug)]

@@ -1,7 +1,7 @@
 //! Which steps of a plan belong to a learner's join.
 
-use crate::cluster::member::Role;
-use crate::cluster::op::Op;
+use crate::model::cluster::member::Role;
+use crate::model::cluster::op::Op;
 use crate::plan::{Plan, Step};
 
 impl Plan {

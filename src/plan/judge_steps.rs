@@ -3,16 +3,16 @@
 use std::collections::BTreeSet;
 
 use crate::base::finding::Finding;
-use crate::cluster::action::Action;
-use crate::cluster::member::Name;
-use crate::cluster::model::ClusterModel;
-use crate::cluster::observation::{Disturbance, LiveMember, Observation};
-use crate::cluster::op::Op;
-use crate::evidence::comparison::{Comparison, DataGroup, Divergence};
-use crate::evidence::links::BrokenLink;
-use crate::evidence::recording::{Evidence, Recording};
+use crate::model::cluster::action::Action;
+use crate::model::cluster::member::Name;
+use crate::model::cluster::model::ClusterModel;
+use crate::model::cluster::observation::{Disturbance, LiveMember, Observation};
+use crate::model::cluster::op::Op;
+use crate::model::evidence::comparison::{Comparison, DataGroup, Divergence};
+use crate::model::evidence::links::BrokenLink;
+use crate::model::evidence::recording::{Evidence, Recording};
 use crate::plan::Plan;
-use crate::safety::{DataTrust, NamedEvidence, judge};
+use crate::plan::step_safety::{DataTrust, NamedEvidence, judge};
 
 impl Plan {
     /// Converts a recording into evidence for the safety rules, with the names that this plan gives to members.

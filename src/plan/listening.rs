@@ -5,10 +5,10 @@
 
 use crate::base::finding::{Code, Finding};
 use crate::base::url::{Url, UrlSet, Urls};
-use crate::cluster::observation::LiveMember;
-use crate::etcd_config::SettingName;
+use crate::model::cluster::observation::LiveMember;
+use crate::model::etcd_config::SettingName;
+use crate::model::topology::{MemberSpec, TlsSide, Topology};
 use crate::plan::Plan;
-use crate::topology::{MemberSpec, TlsSide, Topology};
 
 /// One of the two kinds of traffic that a member serves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -1,7 +1,7 @@
 //! Identifies the old and the new cluster of a plan that creates, restores or destroys one.
 
-use crate::cluster::member::{ClusterId, MemberId};
-use crate::cluster::op::Op;
+use crate::model::cluster::member::{ClusterId, MemberId};
+use crate::model::cluster::op::Op;
 use crate::plan::Plan;
 use crate::plan::purpose::PlanPurpose;
 

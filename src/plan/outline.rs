@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use crate::cluster::member::Name;
-use crate::cluster::op::{Op, Origin};
+use crate::model::cluster::member::Name;
+use crate::model::cluster::op::{Op, Origin};
 use crate::plan::Plan;
 use crate::plan::purpose::PlanPurpose;
 

@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::finding::{Code, Finding};
-use crate::cluster::action::Action;
-use crate::cluster::member::{Health, MemberId, Name};
-use crate::cluster::model::is_same_start;
-use crate::cluster::observation::{Disturbance, LiveMember, Observation};
-use crate::cluster::op::Op;
-use crate::evidence::comparison::Verification;
-use crate::evidence::features::need_raft_snapshots;
+use crate::model::cluster::action::Action;
+use crate::model::cluster::member::{Health, MemberId, Name};
+use crate::model::cluster::model::is_same_start;
+use crate::model::cluster::observation::{Disturbance, LiveMember, Observation};
+use crate::model::cluster::op::Op;
+use crate::model::evidence::comparison::Verification;
+use crate::model::evidence::features::need_raft_snapshots;
 use crate::plan::{Plan, Step};
 
 /// The raft index at which etcd, with default settings, has dropped the first entry of its log.
@@ -260,9 +260,9 @@ impl Plan {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::model::topology::Topology;
     use crate::shared::notation::Notation as _;
     use crate::shared::planning::{PlanOptions, build};
-    use crate::topology::Topology;
 
     #[test]
     fn raft_snapshots_come_before_3_6_unless_the_start_may_end_an_outage() {

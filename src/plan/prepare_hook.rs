@@ -7,17 +7,19 @@
 use std::collections::BTreeSet;
 
 use crate::base::version::Version;
-use crate::cluster::member::{Health, Name, Role};
-use crate::cluster::observation::{LiveMember, Observation};
-use crate::cluster::op::{Op, Origin};
-use crate::evidence::hosts::{HostSection, MemberSite, MemberSites, Supervisor, UnpreparedHost};
-use crate::evidence::secret_values::{OTHER, WITHHELD, is_secret};
+use crate::model::cluster::member::{Health, Name, Role};
+use crate::model::cluster::observation::{LiveMember, Observation};
+use crate::model::cluster::op::{Op, Origin};
+use crate::model::evidence::hosts::{
+    HostSection, MemberSite, MemberSites, Supervisor, UnpreparedHost,
+};
+use crate::model::evidence::secret_values::{OTHER, WITHHELD, is_secret};
+use crate::model::topology::Hook;
 use crate::plan::hooks::{HookCall, PrepareInputs};
 use crate::plan::job::Job;
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::start_settings::{SettingsSource, StartSettings};
 use crate::plan::{Plan, Step};
-use crate::topology::Hook;
 
 impl Plan {
     /// Whether a step starts a member on a host that does not have that member's data now. The survivor of a recovery

@@ -1,5 +1,5 @@
 //! The work of the file's `install` and `tls` sections: what a driver is asked about a host, and what it is told to put
-//! there. `host_checks/provisioning.rs` decides that.
+//! there. `planner/host_readiness/provisioning.rs` decides that.
 
 use crate::plan::deferred_checks::is_deferred_check;
 use std::collections::{BTreeMap, BTreeSet};
@@ -7,11 +7,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::base::finding::Finding;
 use crate::base::text::Text;
 use crate::base::version::Version;
-use crate::cluster::member::Name;
-use crate::evidence::hosts::{Clocks, HostFacts, HostSection, TlsRecordWrite, TlsWrite};
-use crate::evidence::key_deletion::KeyDeletion;
+use crate::model::cluster::member::Name;
+use crate::model::evidence::hosts::{Clocks, HostFacts, HostSection, TlsRecordWrite, TlsWrite};
+use crate::model::evidence::key_deletion::KeyDeletion;
+use crate::model::topology::Hook;
 use crate::plan::{Plan, Step};
-use crate::topology::Hook;
 
 /// etcd's programs, in the order in which they are installed. A host that has the last has them all.
 pub(crate) const PROGRAMS: [&str; 3] = ["etcdctl", "etcdutl", "etcd"];

@@ -1,6 +1,6 @@
 //! What a plan is for.
 
-use crate::cluster::observation::Observation;
+use crate::model::cluster::observation::Observation;
 
 /// The kind of a plan, as set by the planner that proposed its steps.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, strum::EnumIter)]

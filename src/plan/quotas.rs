@@ -1,22 +1,22 @@
-//! Which quota each start of a plan will run with, and on how large a database. `safety/quota.rs` judges that.
+//! Which quota each start of a plan will run with, and on how large a database. `plan/step_safety/quota.rs` judges that.
 
 use std::collections::BTreeMap;
 
 use crate::base::amount::Size;
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{HintFlag, HintTask};
-use crate::cluster::member::Name;
-use crate::cluster::observation::{Disturbance, Observation};
-use crate::cluster::op::{Op, Origin};
-use crate::evidence::databases::{DEFAULT_QUOTA, QUOTA, quota_setting};
-use crate::evidence::recording::Evidence;
-use crate::evidence::remains::RecoveryEvidence;
-use crate::evidence::settings_record::SettingsBase;
+use crate::model::cluster::member::Name;
+use crate::model::cluster::observation::{Disturbance, Observation};
+use crate::model::cluster::op::{Op, Origin};
+use crate::model::evidence::databases::{DEFAULT_QUOTA, QUOTA, quota_setting};
+use crate::model::evidence::recording::Evidence;
+use crate::model::evidence::remains::RecoveryEvidence;
+use crate::model::evidence::settings_record::SettingsBase;
+use crate::model::topology::DriverKind;
 use crate::plan::diff::ChangeKind;
 use crate::plan::purpose::PlanPurpose;
+use crate::plan::step_safety::{NextQuota, QuotaSituation};
 use crate::plan::{Plan, Step};
-use crate::safety::{NextQuota, QuotaSituation};
-use crate::topology::DriverKind;
 
 /// A change of a member's quota, from the value that etcd reports to the value that a start sets.
 #[derive(Clone, Copy, Debug)]

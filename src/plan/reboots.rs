@@ -1,10 +1,10 @@
 //! Which hosts a plan reboots, and how.
 
-use crate::cluster::member::{Health, MemberId};
-use crate::cluster::op::Op;
-use crate::evidence::reboots::{HostRebootState, Reboots};
+use crate::model::cluster::member::{Health, MemberId};
+use crate::model::cluster::op::Op;
+use crate::model::record::reboots::{HostRebootState, Reboots};
+use crate::model::topology::DriverKind;
 use crate::plan::{Plan, Step};
-use crate::topology::DriverKind;
 use std::collections::BTreeSet;
 
 impl Plan {

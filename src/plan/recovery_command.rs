@@ -1,8 +1,8 @@
 //! The command that plans a recovery again, from the file as it is then.
 
 use crate::base::help::{HintCommand, HintFlag, HintSubcommand};
-use crate::cluster::member::{Health, Name};
-use crate::cluster::op::{Op, Origin};
+use crate::model::cluster::member::{Health, Name};
+use crate::model::cluster::op::{Op, Origin};
 use crate::plan::Plan;
 use crate::plan::purpose::PlanPurpose;
 

@@ -8,18 +8,20 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::finding::Severity;
 use crate::base::json;
-use crate::cluster::member::Name;
-use crate::evidence::comparison::Divergence;
-use crate::evidence::hosts::{ApiServer, MemberChanges, MemberSites};
-use crate::evidence::intent::{Intent, Restarted, is_upkeep};
-use crate::evidence::key_deletion::KeyDeletion;
-use crate::evidence::recorded_secrets::Redact as _;
-use crate::evidence::settings_record::SettingsBase;
-use crate::evidence::silence::Silence;
+use crate::model::cluster::member::Name;
+use crate::model::evidence::comparison::Divergence;
+use crate::model::evidence::hosts::{ApiServer, MemberChanges, MemberSites};
+use crate::model::evidence::key_deletion::KeyDeletion;
+use crate::model::evidence::recorded_secrets::Redact as _;
+use crate::model::evidence::settings_record::SettingsBase;
+use crate::model::evidence::silence::Silence;
+use crate::model::record::intent::{Intent, Restarted, is_upkeep};
+use crate::model::topology::{
+    Client, ClientFiles, Hooks, OnFailedJoin, Policy, SecretDigests, SshAccess,
+};
 use crate::plan::Plan;
 use crate::plan::caveats::Caveat;
 use crate::plan::purpose::PlanPurpose;
-use crate::topology::{Client, ClientFiles, Hooks, OnFailedJoin, Policy, SecretDigests, SshAccess};
 
 /// The features that a program must support to apply the plan. It must refuse a plan with a requirement that it does
 /// not know.

@@ -5,9 +5,9 @@
 
 use crate::base::help::{Hint, HintCommand, HintPremise, HintTask};
 use crate::base::text::listed;
-use crate::cluster::member::Name;
-use crate::cluster::quorum::Standing;
-use crate::topology::{MinCanLose, Topology, errors_in};
+use crate::model::cluster::member::Name;
+use crate::model::cluster::quorum::Standing;
+use crate::model::topology::{MinCanLose, Topology, errors_in};
 
 /// Members whose hosts will never run etcd again.
 pub(crate) struct Retirement<'a> {

@@ -1,7 +1,7 @@
 //! The steps that etcd allows only to a user with the `root` role.
 
 use crate::base::version::Version;
-use crate::cluster::op::{Op, StepChannel};
+use crate::model::cluster::op::{Op, StepChannel};
 use crate::plan::Plan;
 use crate::plan::Step;
 use crate::plan::purpose::PlanPurpose;

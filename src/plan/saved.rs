@@ -19,7 +19,7 @@ use crate::plan::Plan;
 use crate::plan::diff::Change;
 use crate::plan::diff::pair::fits;
 use crate::plan::requirements::Requirements;
-use crate::safety::Limits;
+use crate::plan::step_safety::Limits;
 
 const HELP: &str = "make the plan again: `etcdplan plan -f FILE -o PLAN`";
 

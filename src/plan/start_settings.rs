@@ -18,20 +18,20 @@ use std::collections::BTreeSet;
 
 use crate::base::finding::Finding;
 use crate::base::version::Version;
-use crate::cluster::member::{Health, Role};
-use crate::cluster::observation::Observation;
-use crate::cluster::op::Op;
-use crate::etcd_config::{BindMount, SettingName, SettingSyntax, SettingValues};
-use crate::evidence::hosts::{
+use crate::model::cluster::member::{Health, Role};
+use crate::model::cluster::observation::Observation;
+use crate::model::cluster::op::Op;
+use crate::model::etcd_config::{BindMount, SettingName, SettingSyntax, SettingValues};
+use crate::model::evidence::hosts::{
     HostFacts, MemberSites, SettingChange, Supervisor, image_version, variables, variables_on,
 };
-use crate::evidence::originals::StartOriginals;
-use crate::evidence::secret_values;
-use crate::evidence::settings_record::SettingsBase;
+use crate::model::evidence::originals::StartOriginals;
+use crate::model::evidence::secret_values;
+use crate::model::evidence::settings_record::SettingsBase;
+use crate::model::topology::{MemberSpec, Topology};
 use crate::plan::diff::pair::kept;
 use crate::plan::job::Job;
 use crate::plan::requirements::{DefaultsScope, NewCluster};
-use crate::topology::{MemberSpec, Topology};
 use std::collections::BTreeMap;
 
 pub(crate) use inheritance::SettingsSource;

@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::cluster::member::Name;
-use crate::cluster::op::Op;
+use crate::model::cluster::member::Name;
+use crate::model::cluster::op::Op;
+use crate::model::topology::Cluster;
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::{Performer, Plan, Step, Summary};
-use crate::topology::Cluster;
 
 /// The members that a plan touches.
 #[derive(Debug, Default)]

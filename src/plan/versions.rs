@@ -1,7 +1,7 @@
 //! The versions of etcd that a plan moves between, and that its starts may bring.
 
 use crate::base::version::Version;
-use crate::cluster::op::Op;
+use crate::model::cluster::op::Op;
 use crate::plan::{Plan, Step};
 
 impl Plan {

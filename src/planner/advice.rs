@@ -12,8 +12,9 @@ use std::mem;
 
 use crate::base::finding::{Code, Finding, Severity};
 use crate::base::help::{Hint, HintCommand};
-use crate::cluster::observation::Observation;
-use crate::evidence::recording::{Evidence, Recording};
+use crate::model::cluster::observation::Observation;
+use crate::model::evidence::recording::{Evidence, Recording};
+use crate::model::topology::{MemberSpec, TopologyFile};
 use crate::plan::Plan;
 use crate::plan::purpose::PlanPurpose;
 use crate::planner::draft::PlanDraft;
@@ -22,7 +23,6 @@ use crate::planner::make::{make, make_with};
 use crate::planner::repairs;
 use crate::planner::request::{PlanRequest, PlanTask};
 use crate::planner::situation::Situation;
-use crate::topology::{MemberSpec, TopologyFile};
 
 pub(crate) use assumed_disks::assumed_remains;
 use offer::HintRequest;

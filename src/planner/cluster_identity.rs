@@ -7,19 +7,19 @@ use std::mem;
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag, HintPremise, HintSubcommand, HintTask};
 use crate::base::url::Url;
-use crate::cluster::member::ClusterId;
-use crate::cluster::observation::{Disturbance, LiveMember, Observation};
-use crate::cluster::op::Op;
-use crate::evidence::default_ids::{DEFAULT_IDS, is_described_by};
-use crate::evidence::hosts::HostSection;
-use crate::evidence::recording::Recording;
+use crate::model::cluster::member::ClusterId;
+use crate::model::cluster::observation::{Disturbance, LiveMember, Observation};
+use crate::model::cluster::op::Op;
+use crate::model::evidence::default_ids::{DEFAULT_IDS, is_described_by};
+use crate::model::evidence::hosts::HostSection;
+use crate::model::evidence::recording::Recording;
+use crate::model::topology::{MemberSpec, Topology};
 use crate::plan::caveats::Caveat;
 use crate::plan::diff::{Change, ChangeKind};
-use crate::plan_checks::cluster_name::located;
 use crate::planner::draft::PlanDraft;
+use crate::planner::likely_mistakes::cluster_name::located;
 use crate::planner::request::ChangeRequest;
 use crate::planner::situation::Situation;
-use crate::topology::{MemberSpec, Topology};
 
 /// Refuses a change if the cluster is not the one that the file describes.
 pub(super) fn check_for_change(

@@ -9,16 +9,16 @@ mod repeated_replace;
 mod work_left;
 
 use crate::base::finding::Finding;
-use crate::cluster::action::Action;
-use crate::cluster::member::Health;
-use crate::cluster::observation::LiveMember;
-use crate::evidence::intent::{Intent, Restarted};
-use crate::evidence::recording::Recording;
+use crate::model::cluster::action::Action;
+use crate::model::cluster::member::Health;
+use crate::model::cluster::observation::LiveMember;
+use crate::model::evidence::recording::Recording;
+use crate::model::record::intent::{Intent, Restarted};
+use crate::model::topology::Topology;
 use crate::plan::diff::pair::{as_member, fits};
 use crate::planner::draft::PlanDraft;
 use crate::planner::inputs::{BegunRestarts, Planner};
 use crate::planner::request::ChangeRequest;
-use crate::topology::Topology;
 
 use interrupted_plan::{InterruptedPlan, is_bootstrap};
 use work_left::work_left;

@@ -2,13 +2,13 @@
 //!
 //! A repair leaves some files out, and time makes others due. With those, the rest would be more than its `changeID` covers.
 
-use crate::cluster::op::Op;
-use crate::evidence::hosts::{HostSection, MemberSites, TlsWrite};
-use crate::evidence::intent::Intent;
-use crate::evidence::recording::Recording;
-use crate::host_checks::preflight::{self, PreflightResult};
-use crate::host_checks::tls_files;
+use crate::model::cluster::op::Op;
+use crate::model::evidence::hosts::{HostSection, MemberSites, TlsWrite};
+use crate::model::evidence::recording::Recording;
+use crate::model::record::intent::Intent;
 use crate::plan::{Plan, Step};
+use crate::planner::host_readiness::preflight::{self, PreflightResult};
+use crate::planner::host_readiness::tls_files;
 
 /// Checks the hosts for the steps that are left.
 pub(super) fn review(plan: &Plan, recording: &Recording, hosts: &MemberSites) -> PreflightResult {

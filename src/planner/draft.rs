@@ -3,21 +3,21 @@
 use std::ops::{Deref, DerefMut};
 
 use crate::base::finding::{Code, Finding, permit};
-use crate::cluster::observation::Observation;
-use crate::cluster::op::{Op, StepChannel};
-use crate::evidence::hosts::HostSection;
-use crate::evidence::secret_values;
-use crate::evidence::v2::WITHOUT_V2;
+use crate::model::cluster::observation::Observation;
+use crate::model::cluster::op::{Op, StepChannel};
+use crate::model::evidence::hosts::HostSection;
+use crate::model::evidence::secret_values;
+use crate::model::evidence::v2::WITHOUT_V2;
+use crate::model::topology::TopologyFile;
 use crate::plan::caveats::Caveat;
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::requirements::{RebootMethod, Requirements};
+use crate::plan::step_safety::{Limits, missed_floor};
 use crate::plan::{Plan, Step};
-use crate::plan_checks::invalid_settings;
 use crate::planner::inputs::Planner;
+use crate::planner::likely_mistakes::invalid_settings;
 use crate::planner::procedures::restart_outage;
 use crate::planner::situation::Situation;
-use crate::safety::{Limits, missed_floor};
-use crate::topology::TopologyFile;
 
 /// A plan under construction. This is the only form in which a plan can be edited.
 #[derive(Debug)]

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use crate::cluster::member::Name;
-use crate::evidence::recording::Recording;
+use crate::model::cluster::member::Name;
+use crate::model::evidence::recording::Recording;
+use crate::model::topology::TopologyFile;
 use crate::planner::drift::on_hosts::HostComparison;
 use crate::planner::request::{ChangeRequest, PlanRequest};
 use crate::planner::situation::Situation;
-use crate::topology::TopologyFile;
 
 /// What is asked, and the evidence that it is planned from.
 #[derive(Clone, Copy)]

@@ -7,18 +7,18 @@ use std::collections::BTreeSet;
 
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{HintFlag, HintPremise, HintSubcommand, HintTask};
-use crate::cluster::member::Name;
-use crate::cluster::observation::Observation;
-use crate::cluster::op::Op;
-use crate::evidence::recording::Recording;
-use crate::host_checks::preflight::unlisted_listeners;
-use crate::host_checks::tls_files;
+use crate::model::cluster::member::Name;
+use crate::model::cluster::observation::Observation;
+use crate::model::cluster::op::Op;
+use crate::model::evidence::recording::Recording;
+use crate::model::topology::TopologyFile;
 use crate::plan::Plan;
 use crate::plan::diff::{self, Change, ChangeKind, Requests};
 use crate::planner::drift::recorded;
+use crate::planner::host_readiness::preflight::unlisted_listeners;
+use crate::planner::host_readiness::tls_files;
 use crate::planner::inputs::Planner;
 use crate::planner::request::{PlanRequest, PlanTask};
-use crate::topology::TopologyFile;
 
 impl PlanRequest {
     /// Whether the command is to make the cluster match the whole file. Reboots and upkeep leave the file's changes out,

@@ -4,15 +4,15 @@
 
 use std::collections::BTreeSet;
 
-use crate::cluster::member::Name;
-use crate::evidence::recording::Recording;
+use crate::model::cluster::member::Name;
+use crate::model::evidence::recording::Recording;
+use crate::model::topology::TopologyFile;
 use crate::plan::Plan;
 use crate::plan::caveats::Caveat;
 use crate::planner::drift::on_hosts::{HostComparison, begun_restarts};
 use crate::planner::inputs::{PlanScope, Planner};
 use crate::planner::repairs;
 use crate::planner::request::PlanRequest;
-use crate::topology::TopologyFile;
 
 /// A plan that may answer a request: the whole one, or a narrower one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -18,13 +18,13 @@ use petgraph::graph::NodeIndex;
 
 use crate::base::finding::Finding;
 use crate::base::version::Version;
-use crate::cluster::member::{Health, Role};
-use crate::cluster::model::ClusterModel;
-use crate::cluster::quorum::Standing;
+use crate::model::cluster::member::{Health, Role};
+use crate::model::cluster::model::ClusterModel;
+use crate::model::cluster::quorum::Standing;
+use crate::plan::step_safety::{DataTrust, Limits, NamedEvidence, judge};
 use crate::plan::{Plan, Step};
 use crate::planner::order::steps_of_a_change::Sequence;
 use crate::planner::order::what_comes_first::Graph;
-use crate::safety::{DataTrust, Limits, NamedEvidence, judge};
 
 pub(crate) use what_comes_first::Order;
 

@@ -7,19 +7,19 @@ use std::collections::BTreeSet;
 use strum::EnumDiscriminants;
 
 use crate::base::finding::Code;
-use crate::cluster::member::Health;
-use crate::cluster::observation::{LiveMember, Observation};
-use crate::evidence::hosts::MemberSites;
-use crate::evidence::recording::Recording;
-use crate::host_checks::verdict::HostCheck;
+use crate::model::cluster::member::Health;
+use crate::model::cluster::observation::{LiveMember, Observation};
+use crate::model::evidence::hosts::MemberSites;
+use crate::model::evidence::recording::Recording;
+use crate::model::topology::TopologyFile;
 use crate::plan::Plan;
 use crate::plan::diff::ChangeKind;
+use crate::planner::host_readiness::verdict::HostCheck;
 use crate::planner::inputs::Planner;
 use crate::planner::make::{Candidate, first_accepted};
 use crate::planner::request::{ChangeRequest, PlanRequest};
 use crate::planner::situation::Situation;
 use crate::planner::{advice, repairs};
-use crate::topology::TopologyFile;
 
 /// The flags that control how much evidence is gathered.
 #[derive(Clone, Copy, Debug, Default)]

@@ -3,16 +3,16 @@
 //! What the recording cannot know is left to `apply`, and the plan assumes the most that `apply` may then do.
 
 use crate::base::finding::{Code, Finding};
-use crate::cluster::observation::Observation;
-use crate::evidence::hosts::{
+use crate::model::cluster::observation::Observation;
+use crate::model::evidence::hosts::{
     FileState, HostFacts, LocationField, LocationMismatch, MemberSite, MemberSites, ProbedEntry,
     Relocation, SiteProbeResult,
 };
-use crate::evidence::recording::Recording;
-use crate::host_checks::tls_files;
+use crate::model::evidence::recording::Recording;
+use crate::model::topology::{MemberSpec, Topology};
 use crate::plan::deferred_checks::deferred_check;
 use crate::plan::diff::pair::fits;
-use crate::topology::{MemberSpec, Topology};
+use crate::planner::host_readiness::tls_files;
 
 /// Returns the recording with one site for each entry of `file`, and for each member that has no entry on its host.
 pub(crate) fn fitted_to(file: &Topology, mut recording: Recording) -> Recording {

@@ -12,21 +12,21 @@ use std::collections::BTreeSet;
 
 use crate::base::finding::{Code, Finding, Severity};
 use crate::base::help::{Hint, HintCommand, HintFlag, HintMembers, HintPremise, HintSubcommand};
-use crate::cluster::member::{Health, MemberId, Name};
-use crate::cluster::observation::{LiveMember, Observation};
-use crate::cluster::op::Op;
-use crate::cluster::quorum::Standing;
-use crate::evidence::hosts::{HostFacts, MemberSites};
-use crate::evidence::recording::Recording;
+use crate::model::cluster::member::{Health, MemberId, Name};
+use crate::model::cluster::observation::{LiveMember, Observation};
+use crate::model::cluster::op::Op;
+use crate::model::cluster::quorum::Standing;
+use crate::model::evidence::hosts::{HostFacts, MemberSites};
+use crate::model::evidence::recording::Recording;
+use crate::model::topology::{MemberSpec, Topology, TopologyFile};
 use crate::plan::diff::pair::kept;
 use crate::plan::diff::{ChangeKind, untouched};
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::{Plan, assumed_health};
 use crate::planner::draft::PlanDraft;
 use crate::planner::inputs::{BegunRestarts, Planner};
+use crate::planner::progress::stale::health::matches_file;
 use crate::planner::request::{ChangeRequest, PlanRequest};
-use crate::progress::stale::health::matches_file;
-use crate::topology::{MemberSpec, Topology, TopologyFile};
 
 /// Returns the recording with the members in a crash loop marked as dead. This applies only to a change without
 /// reboots, and only to members that are not corrupt and need at most a restart.

@@ -1,10 +1,10 @@
 //! What the operator asks of the planner, besides the topology file.
 
-use crate::cluster::member::Name;
-use crate::evidence::databases::LeastFree;
-use crate::evidence::hosts::ProbeScope;
+use crate::model::cluster::member::Name;
+use crate::model::evidence::databases::LeastFree;
+use crate::model::evidence::hosts::ProbeScope;
+use crate::model::topology::TopologyFile;
 use crate::plan::diff::Requests;
-use crate::topology::TopologyFile;
 
 /// The planner's options from the command line of `plan`, `apply -f` or `recover`.
 #[derive(Clone, Debug, Default)]

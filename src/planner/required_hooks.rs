@@ -2,15 +2,15 @@
 
 use crate::base::finding::Code;
 use crate::base::help::HintPremise;
-use crate::cluster::observation::LiveMember;
-use crate::cluster::op::Op;
-use crate::evidence::installs::InstallRecords;
-use crate::evidence::recording::Evidence;
+use crate::model::cluster::observation::LiveMember;
+use crate::model::cluster::op::Op;
+use crate::model::evidence::installs::InstallRecords;
+use crate::model::evidence::recording::Evidence;
+use crate::model::topology::{Hook, Hooks};
 use crate::plan::diff::ChangeKind;
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::{Plan, Step};
 use crate::planner::draft::PlanDraft;
-use crate::topology::{Hook, Hooks};
 
 /// Records the hooks as a requirement for `apply`. A plan that can run none is left unchanged.
 ///

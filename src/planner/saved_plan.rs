@@ -2,8 +2,8 @@
 
 use crate::base::finding::{Finding, permit};
 use crate::plan::{Plan, host_names};
-use crate::plan_checks::weaker_tls;
 use crate::planner::draft::PlanDraft;
+use crate::planner::likely_mistakes::weaker_tls;
 use crate::planner::warnings;
 
 impl Plan {

@@ -1,9 +1,9 @@
 //! Names the situation that a command finds. It decides which evidence is gathered, and which planner proposes the steps.
 
-use crate::cluster::member::Health;
-use crate::cluster::observation::{LiveMember, Observation};
-use crate::cluster::quorum::Standing;
-use crate::evidence::recording::Recording;
+use crate::model::cluster::member::Health;
+use crate::model::cluster::observation::{LiveMember, Observation};
+use crate::model::cluster::quorum::Standing;
+use crate::model::evidence::recording::Recording;
 use crate::planner::request::{ChangeRequest, PlanRequest, PlanTask, UpkeepRequest};
 
 /// What a request means, given the state of the cluster.

@@ -2,40 +2,40 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::access::clients::ListedClient;
 use crate::base::finding::{Finding, Severity};
 use crate::base::version::unknown;
-use crate::cluster::member::Name;
-use crate::cluster::op::Op;
-use crate::evidence::hosts::MemberSites;
-use crate::evidence::installs::InstallRecords;
-use crate::evidence::recording::Recording;
-use crate::evidence::unread_keys::UnreadKeys;
-use crate::evidence::versions;
-use crate::host_checks::departed_keys;
-use crate::host_checks::preflight::{self, PreflightResult};
-use crate::host_checks::{kubespray, tls_files};
+use crate::model::access::clients::ListedClient;
+use crate::model::cluster::member::Name;
+use crate::model::cluster::op::Op;
+use crate::model::evidence::hosts::MemberSites;
+use crate::model::evidence::installs::InstallRecords;
+use crate::model::evidence::recording::Recording;
+use crate::model::evidence::unread_keys::UnreadKeys;
+use crate::model::evidence::versions;
 use crate::plan::caveats::Caveat;
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::{Plan, host_names};
-use crate::plan_checks::{
-    abandoned_change, misspelled_settings, one_way_upgrade, upgrade, weaker_tls,
-};
 use crate::planner::continuation::{self, EarlierApply};
 use crate::planner::draft::{PlanDraft, ProposedSteps};
 use crate::planner::drift::on_hosts::HostComparison;
 use crate::planner::drift::{consent, recorded, reverts, unrecorded};
+use crate::planner::host_readiness::departed_keys;
+use crate::planner::host_readiness::preflight::{self, PreflightResult};
+use crate::planner::host_readiness::{kubespray, tls_files};
 use crate::planner::inputs::{BegunRestarts, PlanScope, Planner};
+use crate::planner::likely_mistakes::{
+    abandoned_change, misspelled_settings, one_way_upgrade, upgrade, weaker_tls,
+};
 use crate::planner::procedures::change::{self, ImplicitRestarts, corruption};
 use crate::planner::procedures::recovery::{self, RecoveryMethod, stopped_members};
 use crate::planner::procedures::{
     api_servers, bootstrap, defragment_and_compact, destroy, divergence, failed_joins,
     restart_outage,
 };
+use crate::planner::progress::interrupted_move;
 use crate::planner::request::{ChangeRequest, DriftMode};
 use crate::planner::situation::Situation;
 use crate::planner::{cluster_identity, continued_renewals, repairs, required_hooks, warnings};
-use crate::progress::interrupted_move;
 
 impl Planner<'_> {
     /// Compares each member's host with the file, if the plan is a change and the hosts were read.

@@ -14,15 +14,15 @@ pub(crate) mod members;
 mod restore;
 
 use crate::base::finding::Finding;
-use crate::cluster::member::Health;
-use crate::cluster::observation::{Disturbance, LastApply, LiveMember, Observation};
-use crate::evidence::hosts::{DataState, HostFacts, MemberSites};
-use crate::evidence::intent::Intent;
-use crate::evidence::last_change::LastChange;
-use crate::evidence::recording::Evidence;
-use crate::progress::done::earlier_restarts::ProcessComparison;
-use crate::progress::remaining::RemainingStep;
-use crate::topology::TopologyFile;
+use crate::model::cluster::member::Health;
+use crate::model::cluster::observation::{Disturbance, LastApply, LiveMember, Observation};
+use crate::model::evidence::hosts::{DataState, HostFacts, MemberSites};
+use crate::model::evidence::recording::Evidence;
+use crate::model::record::intent::Intent;
+use crate::model::record::last_change::LastChange;
+use crate::model::topology::TopologyFile;
+use crate::planner::progress::done::earlier_restarts::ProcessComparison;
+use crate::planner::progress::remaining::RemainingStep;
 
 use members::MemberListChange;
 pub(crate) use restore::RestoreStage;

@@ -5,17 +5,17 @@
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag, HintPremise};
 use crate::base::url::Url;
-use crate::cluster::member::Health;
-use crate::cluster::observation::Disturbance;
-use crate::cluster::op::Op;
-use crate::cluster::quorum::Standing;
-use crate::evidence::hosts::MemberSites;
+use crate::model::cluster::member::Health;
+use crate::model::cluster::observation::Disturbance;
+use crate::model::cluster::op::Op;
+use crate::model::cluster::quorum::Standing;
+use crate::model::evidence::hosts::MemberSites;
+use crate::model::topology::DataPolicy;
 use crate::plan::diff::{Change, ChangeKind};
+use crate::plan::step_safety::{known_bugs_of_target, troubles, unfinished_apply};
 use crate::plan::{Plan, Step, listening, quotas};
-use crate::plan_checks::invalid_settings;
+use crate::planner::likely_mistakes::invalid_settings;
 use crate::planner::procedures::change::downgrade::{is_cancelled_by_file, members_first};
-use crate::safety::{known_bugs_of_target, troubles, unfinished_apply};
-use crate::topology::DataPolicy;
 
 /// The warnings that do not belong to a single step. If the `hosts` were read, the host checks judge the quota and the
 /// other settings.

@@ -11,17 +11,17 @@
 pub(crate) mod file_edit;
 pub(crate) mod reach;
 
-use crate::evidence::hosts::TlsWrite;
+use crate::model::evidence::hosts::TlsWrite;
 use std::fmt;
 
 use crate::base::help::{HintFlag, HintMembers};
 use crate::base::version::Version;
-use crate::cluster::action::Action;
-use crate::cluster::member::MemberId;
-use crate::cluster::observation::{LiveMember, Observation};
-use crate::cluster::op::Op;
-use crate::evidence::intent::{FileUndo, Intent, SettingsUndo};
-use crate::progress::done::earlier_restarts::ProcessComparison;
+use crate::model::cluster::action::Action;
+use crate::model::cluster::member::MemberId;
+use crate::model::cluster::observation::{LiveMember, Observation};
+use crate::model::cluster::op::Op;
+use crate::model::record::intent::{FileUndo, Intent, SettingsUndo};
+use crate::planner::progress::done::earlier_restarts::ProcessComparison;
 
 use file_edit::NAME_OLD_VALUES;
 use reach::{ChangeExtent, ChangeReach};

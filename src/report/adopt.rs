@@ -12,12 +12,12 @@ use std::collections::BTreeSet;
 use crate::base::finding::{Code, Finding};
 use crate::base::text::Text;
 use crate::base::url::{Url, Urls};
-use crate::cluster::member::{MemberId, Name, Role};
-use crate::cluster::observation::Observation;
-use crate::evidence::discovered_route::DiscoveredRoute;
-use crate::evidence::given_settings::GivenSettings;
-use crate::evidence::hosts::{HostFacts, MemberSites, UnpublishedMember};
-use crate::topology::{Connect, PLACEHOLDER_NAME, SshAccess};
+use crate::model::cluster::member::{MemberId, Name, Role};
+use crate::model::cluster::observation::Observation;
+use crate::model::evidence::discovered_route::DiscoveredRoute;
+use crate::model::evidence::given_settings::GivenSettings;
+use crate::model::evidence::hosts::{HostFacts, MemberSites, UnpublishedMember};
+use crate::model::topology::{Connect, PLACEHOLDER_NAME, SshAccess};
 
 pub(crate) use hosts::ReachedHosts;
 use settings::HostEnv;

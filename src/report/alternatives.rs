@@ -3,8 +3,8 @@
 //!
 //! They are derived from the steps, so a plan does not store them.
 
-use crate::cluster::member::Role;
-use crate::cluster::op::Op;
+use crate::model::cluster::member::Role;
+use crate::model::cluster::op::Op;
 use crate::plan::Plan;
 use crate::plan::Step;
 use crate::plan::purpose::PlanPurpose;
@@ -12,13 +12,13 @@ use crate::report::Depth;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum StepFallback {
-    /// Moves leadership first, if the member has become the leader. See `safety/next_leader.rs`.
+    /// Moves leadership first, if the member has become the leader. See `plan/step_safety/next_leader.rs`.
     MoveLeader,
     /// Moves leadership first, if the member has become the leader or the leader's data has diverged.
     MoveLeaderToTrusted,
     /// Starts the member on its old host if copying its data fails. See `Run::action_for`.
     UndoMove,
-    /// Renames the data instead of deleting it, if it cannot be verified. See `host_checks/delete_or_rename_data.rs`.
+    /// Renames the data instead of deleting it, if it cannot be verified. See `planner/host_readiness/delete_or_rename_data.rs`.
     RenameData,
     /// Renames data that is known to be unverifiable.
     RenameUnseenData,

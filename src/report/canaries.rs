@@ -1,7 +1,7 @@
 //! Says after which steps `apply` pauses to watch a member. `plan/canary.rs` picks the canaries.
 
 use crate::base::amount::TimeSpan;
-use crate::cluster::op::Op;
+use crate::model::cluster::op::Op;
 use crate::plan::Plan;
 use crate::plan::Step;
 

@@ -6,7 +6,7 @@
 
 use maud::{Markup, html};
 
-use crate::cluster::quorum::Standing;
+use crate::model::cluster::quorum::Standing;
 use crate::report::Row;
 
 /// The most voters that are drawn. No real cluster has more, but an input file may claim to.

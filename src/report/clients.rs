@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::base::url::{Url, Urls};
-use crate::cluster::op::Op;
+use crate::model::cluster::op::Op;
 use crate::plan::{Plan, Step};
 
 impl Plan {

@@ -3,14 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::text::Text;
-use crate::cluster::op::{Op, Origin};
-use crate::evidence::hosts::{DataState, HostFacts, WalOwner};
+use crate::model::cluster::op::{Op, Origin};
+use crate::model::evidence::hosts::{DataState, HostFacts, WalOwner};
+use crate::model::topology::{DriverKind, Hook};
 use crate::plan::preparation::Preparation;
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::{Plan, Step};
 use crate::report::footnotes::Footnote;
 use crate::report::{Depth, ReportAudience, alternatives, canaries, code, host_effects, settings};
-use crate::topology::{DriverKind, Hook};
 
 struct StepSideEffect {
     /// The short form, used if an earlier step has already shown the same `words`.

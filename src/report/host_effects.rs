@@ -1,10 +1,10 @@
 //! What the scripts in `drivers/shell` change on a host besides etcd's settings and data. A verbose plan lists it.
 
-use crate::cluster::op::Op;
-use crate::evidence::hosts::{SupervisingUnit, Supervisor};
+use crate::model::cluster::op::Op;
+use crate::model::evidence::hosts::{SupervisingUnit, Supervisor};
+use crate::model::topology::{DriverKind, SettingsPolicy};
 use crate::plan::Plan;
 use crate::plan::Step;
-use crate::topology::{DriverKind, SettingsPolicy};
 
 const STARTS_UNIT: &str = "lifts the unit's start timeout until the next reboot (`TimeoutStartSec=0` in a drop-in \
                            under `/run`), enables the unit, and runs `systemctl daemon-reload` and `reset-failed`";

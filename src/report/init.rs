@@ -1,8 +1,8 @@
 //! The topology file that `init` writes.
 
 use crate::base::version::Version;
+use crate::model::topology::Ssh;
 use crate::report::adopt::scalar;
-use crate::topology::Ssh;
 
 /// What the file of a new cluster says. Each path is as the file spells it.
 pub(crate) struct FirstFile<'a> {

@@ -1,6 +1,6 @@
 //! A journal's lines in a form that is the same for every format.
 
-use crate::cluster::action::Action;
+use crate::model::cluster::action::Action;
 
 /// A line of a journal, as `show` prints it.
 #[derive(Debug)]

@@ -7,8 +7,8 @@ use similar::algorithms::{Capture, Replace, lcs};
 
 use crate::base::text::{Text, listed};
 use crate::base::url::Urls;
-use crate::cluster::member::{Health, Name, Role};
-use crate::cluster::observation::{LiveMember, Observation};
+use crate::model::cluster::member::{Health, Name, Role};
+use crate::model::cluster::observation::{LiveMember, Observation};
 use crate::plan::Plan;
 use crate::plan::diff::ChangeKind;
 use crate::plan::purpose::PlanPurpose;

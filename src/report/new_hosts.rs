@@ -2,7 +2,7 @@
 //! defaults that a new cluster gets there.
 
 use crate::base::text::Text;
-use crate::evidence::hosts::HostFacts;
+use crate::model::evidence::hosts::HostFacts;
 use crate::plan::Plan;
 use crate::plan::job::Job;
 use crate::plan::start_settings::new_cluster_defaults::{ALLOWED_HOSTNAME, RETENTION};

@@ -2,7 +2,7 @@
 
 use crate::base::finding::{Code, Finding};
 use crate::base::text::{Text, listed};
-use crate::evidence::key_deletion::KeyDeletion;
+use crate::model::evidence::key_deletion::KeyDeletion;
 use crate::plan::Plan;
 use crate::plan::Summary;
 use crate::plan::purpose::PlanPurpose;

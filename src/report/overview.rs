@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use crate::base::finding::{Finding, Severity};
 use crate::base::text::{Text, listed};
 use crate::plan::purpose::PlanPurpose;
+use crate::plan::step_safety::unfinished_apply;
 use crate::plan::{Plan, Summary};
 use crate::report::notes::ONE_AT_A_TIME;
 use crate::report::overview::pattern::ClusterSpecificNames;
@@ -19,7 +20,6 @@ use crate::report::{
     Cell, Column, Depth, PlanOrFailure, PlanView, Report, ReportAudience, Row, Section,
     SectionKind, Sign, code, counted, of_file, shortened, spare_voters, undo,
 };
-use crate::safety::unfinished_apply;
 
 pub(super) use group::ClusterGroup;
 

@@ -2,8 +2,8 @@
 
 use crate::base::finding::Finding;
 use crate::base::text::Text;
-use crate::cluster::member::Health;
-use crate::cluster::quorum::Standing;
+use crate::model::cluster::member::Health;
+use crate::model::cluster::quorum::Standing;
 use crate::plan::caveats::Caveat;
 use crate::plan::{Plan, Summary};
 use crate::report::finding_order::rank;

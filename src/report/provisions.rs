@@ -2,12 +2,12 @@
 
 use crate::base::amount::day;
 use crate::base::text::{Text, listed};
-use crate::cluster::member::Name;
-use crate::evidence::hosts::{
+use crate::model::cluster::member::Name;
+use crate::model::evidence::hosts::{
     AccessChange, AccessOutcome, Certificate, Clocks, NewAuthorities, NewCertificate,
     PlannedInstall, ReasonToIssue, TlsContent, TlsWrite,
 };
-use crate::evidence::key_deletion::KeyDeletion;
+use crate::model::evidence::key_deletion::KeyDeletion;
 use crate::plan::{Plan, Step};
 use crate::report::{Row, Section, SectionKind, Sign, code, counted};
 

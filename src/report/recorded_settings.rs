@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::text::{Text, listed};
-use crate::evidence::given_settings::ChangedSetting;
-use crate::evidence::originals::WhyLeftAlone;
-use crate::evidence::settings_record::SettingsBase;
+use crate::model::evidence::given_settings::ChangedSetting;
+use crate::model::evidence::originals::WhyLeftAlone;
+use crate::model::evidence::settings_record::SettingsBase;
 use crate::plan::start_settings::keeps_originals;
 use crate::plan::{Plan, Step};
 use crate::report::{Row, Sign, code};

@@ -2,12 +2,12 @@
 
 use crate::base::exit_code::Exit;
 use crate::base::text::{Text, shortened};
+use crate::plan::reviews::next_change::{RolloutDecision, StopReason};
+use crate::plan::reviews::revert::RevertExtent;
 use crate::report::markdown::inline;
 use crate::report::overview::{self, PlansOverview};
 use crate::report::text::{STRONG, paragraph, table};
 use crate::report::{Depth, PlanOrFailure, ReportAudience, code};
-use crate::reviews::next_change::{RolloutDecision, StopReason};
-use crate::reviews::revert::RevertExtent;
 
 /// The hint for getting a pipeline past a cluster that is down. No pull request can be planned for such a cluster.
 pub(crate) const IF_CLUSTER_IS_DOWN: &str = "If that cluster is down, start the manual run for its file to bring it \

@@ -3,9 +3,9 @@
 
 use crate::base::finding::{Code, Finding};
 use crate::base::text::Text;
-use crate::host_checks::preflight::installers::is_about_departing_api_server;
 use crate::plan::Plan;
 use crate::plan::deferred_checks::is_deferred_check;
+use crate::planner::host_readiness::preflight::installers::is_about_departing_api_server;
 use crate::report::Depth;
 
 /// Returns the findings that the summary, the steps and the diff do not already cover, without duplicates.

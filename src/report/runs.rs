@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use serde::Serialize;
 
-use crate::cluster::action::Action;
-use crate::cluster::op::Op;
+use crate::model::cluster::action::Action;
+use crate::model::cluster::op::Op;
 use crate::plan::Plan;
 use crate::plan::Step;
 use crate::plan::purpose::PlanPurpose;

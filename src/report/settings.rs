@@ -4,14 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::finding::Code;
 use crate::base::text::Text;
-use crate::etcd_config::SettingName;
-use crate::evidence::given_settings::{settings_of, settings_to_record};
-use crate::evidence::hosts::{MemberChanges, SettingChange};
-use crate::evidence::secret_values::WITHHELD;
+use crate::model::etcd_config::SettingName;
+use crate::model::evidence::given_settings::{settings_of, settings_to_record};
+use crate::model::evidence::hosts::{MemberChanges, SettingChange};
+use crate::model::evidence::secret_values::WITHHELD;
+use crate::model::topology::{DriverKind, SettingsPolicy};
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::{Plan, Step};
 use crate::report::{ReportAudience, Row, Section, SectionKind, Sign, code, recorded_settings};
-use crate::topology::{DriverKind, SettingsPolicy};
 
 pub(super) fn section(plan: &Plan) -> Option<Section> {
     let all = plan.settings().unwrap_or_default();

@@ -2,9 +2,9 @@
 
 use crate::base::amount::Size;
 use crate::base::text::Text;
-use crate::cluster::observation::LiveMember;
-use crate::cluster::op::{Op, Origin};
-use crate::cluster::quorum::Standing;
+use crate::model::cluster::observation::LiveMember;
+use crate::model::cluster::op::{Op, Origin};
+use crate::model::cluster::quorum::Standing;
 use crate::plan::preparation::Preparation;
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::{Performer, Plan, Step};

@@ -2,11 +2,11 @@
 
 use crate::base::text::listed;
 use crate::base::version::Version;
-use crate::cluster::op::Op;
+use crate::model::cluster::op::Op;
 use crate::plan::purpose::PlanPurpose;
+use crate::plan::step_safety::can_downgrade;
 use crate::plan::{Plan, Step};
 use crate::report::code;
-use crate::safety::can_downgrade;
 
 /// Returns the note about the backup and the irreversible effects, unless the plan has no data to put at risk.
 pub(super) fn note(plan: &Plan) -> Option<String> {

@@ -20,7 +20,7 @@ pub(crate) enum PlanView {
     Format1(Box<Format1View>),
 }
 
-/// A plan of the first release, which only `format1/` can interpret.
+/// A plan of the first release, which only `report/format1/` can interpret.
 #[derive(Clone, Debug)]
 pub(crate) struct Format1View {
     pub(crate) json: Value,

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use petgraph::algo::tarjan_scc;
 use petgraph::graph::DiGraph;
@@ -11,37 +11,29 @@ use petgraph::graph::DiGraph;
 type ItemPath = Vec<String>;
 
 /// The folders of `src/`. Each may use only those after it.
-const LAYERS: [&str; 25] = [
-    "rollout",
+const LAYERS: [&str; 11] = [
+    "pipeline",
     "cli",
-    "format1",
     "apply",
     "gather",
-    "backend",
+    "live",
     "report",
-    "reviews",
-    "drivers",
-    "supplies",
-    "etcd",
-    "storage",
     "diagnosis",
     "planner",
-    "host_checks",
-    "progress",
-    "plan_checks",
-    "access",
     "plan",
-    "safety",
-    "evidence",
-    "topology",
-    "etcd_config",
-    "cluster",
+    "model",
     "base",
 ];
 
-/// The folders that decide. A driver reads facts and performs jobs, so it uses none of them.
-const DECIDERS: [&str; 6] =
-    ["diagnosis", "planner", "host_checks", "progress", "plan_checks", "safety"];
+/// The same for some of the folders inside them.
+const INNER_LAYERS: [(&str, &[&str]); 3] = [
+    ("live", &["backend", "drivers", "supplies", "etcd", "storage"]),
+    ("planner", &["host_readiness", "progress", "likely_mistakes"]),
+    ("model", &["access", "evidence", "topology", "etcd_config", "cluster"]),
+];
+
+/// The code that decides. A driver reads facts and performs jobs, so it uses none of it.
+const DECIDERS: [&str; 3] = ["diagnosis", "planner", "plan/step_safety"];
 
 const ARCHITECTURE: &str = include_str!("../../docs/internals/architecture.md");
 
@@ -53,11 +45,24 @@ fn each_folder_uses_only_those_below_it() {
 
     let depth = |path: &ItemPath| LAYERS.iter().position(|name| *name == path[0]).unwrap();
     assert_none(|user, used| depth(used) < depth(user));
+
+    let inner_depth = |path: &ItemPath| {
+        let (_, inner) = INNER_LAYERS.iter().find(|(name, _)| *name == path[0])?;
+        inner.iter().position(|name| path.get(1).is_some_and(|own| own == name))
+    };
+    assert_none(|user, used| {
+        let depths = inner_depth(used).zip(inner_depth(user));
+        user[0] == used[0] && depths.is_some_and(|(used, user)| used < user)
+    });
 }
 
 #[test]
 fn drivers_decide_nothing() {
-    assert_none(|user, used| user[0] == "drivers" && DECIDERS.contains(&&*used[0]));
+    let is_in =
+        |path: &ItemPath, folder: &str| path.iter().collect::<PathBuf>().starts_with(folder);
+    assert_none(|user, used| {
+        is_in(user, "live/drivers") && DECIDERS.iter().any(|folder| is_in(used, folder))
+    });
 }
 
 /// Fails if a file imports a forbidden item, or calls a forbidden method.

@@ -1,6 +1,6 @@
 //! The readers of logs, databases and URLs end without a panic, whatever they are given.
 //!
-//! The seed is fixed. `tests/fuzz` runs these with other seeds, and those of `src/etcd_config/property_tests.rs` too.
+//! The seed is fixed. `tests/fuzz` runs these with other seeds, and those of `src/model/etcd_config/property_tests.rs` too.
 
 use std::fs;
 

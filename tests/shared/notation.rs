@@ -4,7 +4,7 @@
 //! voters=(m1* m2! m3) learners=(m4?)
 //! ```
 //!
-//! A cluster, with the marks of `src/cluster/notation.rs`.
+//! A cluster, with the marks of `src/model/cluster/notation.rs`.
 //!
 //! ```text
 //! m1 m2@12 m3:2390 m4/learner m5@15/copy

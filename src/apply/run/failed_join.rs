@@ -12,12 +12,12 @@ use crate::apply::run::how_long_to_wait::LONGEST_PAUSE;
 use crate::apply::{Look, Next};
 use crate::base::finding::{Code, Finding};
 use crate::base::help::HintTask;
-use crate::cluster::action::Action;
-use crate::cluster::member::{Health, Name, Role};
-use crate::cluster::model::ClusterModel;
-use crate::cluster::op::Op;
+use crate::model::cluster::action::Action;
+use crate::model::cluster::member::{Health, Name, Role};
+use crate::model::cluster::model::ClusterModel;
+use crate::model::cluster::op::Op;
 use crate::plan::Plan;
-use crate::safety::{NamedEvidence, judge};
+use crate::plan::step_safety::{NamedEvidence, judge};
 
 /// How long the removal of a failed learner may wait: for several elections, however short the step's own timeout is.
 const PATIENCE: Duration = Duration::from_secs(30);

@@ -3,9 +3,9 @@
 use crate::apply::Next;
 use crate::apply::run::{Run, RunObservation};
 use crate::base::finding::{Code, Finding, Severity};
-use crate::cluster::member::Name;
-use crate::cluster::model::ClusterModel;
-use crate::progress::interrupted_move::is_between_hosts;
+use crate::model::cluster::member::Name;
+use crate::model::cluster::model::ClusterModel;
+use crate::planner::progress::interrupted_move::is_between_hosts;
 
 /// A member that got the change, and then crashed, rejected writes or did not stay healthy.
 #[derive(Clone, Debug)]

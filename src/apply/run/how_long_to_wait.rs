@@ -8,7 +8,7 @@ use crate::apply::{Look, Next};
 use crate::base::amount::TimeSpan;
 use crate::base::finding::{Code, Finding, Severity};
 use crate::base::help::{Hint, HintPremise, HintTask};
-use crate::cluster::member::Health;
+use crate::model::cluster::member::Health;
 
 /// The shortest pause between two observations. etcd's own background work takes about this long.
 const SHORTEST_PAUSE: Duration = Duration::from_millis(10);

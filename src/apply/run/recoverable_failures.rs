@@ -3,10 +3,10 @@
 
 use crate::apply::run::{Run, StepCondition};
 use crate::base::finding::{Code, Finding};
-use crate::cluster::action::Action;
-use crate::cluster::member::Health;
-use crate::cluster::model::ClusterModel;
-use crate::cluster::op::Op;
+use crate::model::cluster::action::Action;
+use crate::model::cluster::member::Health;
+use crate::model::cluster::model::ClusterModel;
+use crate::model::cluster::op::Op;
 use crate::plan::Step;
 use crate::plan::purpose::PlanPurpose;
 

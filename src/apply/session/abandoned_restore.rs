@@ -7,14 +7,14 @@ use futures_util::future::join_all;
 
 use crate::apply::operator::Operator;
 use crate::apply::session::ApplySession;
-use crate::backend::{Backend, Clock as _, HostOperations as _};
 use crate::base::amount::seconds;
 use crate::base::finding::Finding;
-use crate::cluster::member::{Health, Name};
-use crate::cluster::op::Op;
+use crate::live::backend::{Backend, Clock as _, HostOperations as _};
+use crate::model::cluster::member::{Health, Name};
+use crate::model::cluster::op::Op;
 use crate::plan::job::Job;
 use crate::plan::outline::restores_backup;
-use crate::progress::stale::disks::plan_again;
+use crate::planner::progress::stale::disks::plan_again;
 
 /// How often a restore checks the hosts for old members that have run again. In this time, they may have been started
 /// and stopped unobserved.

@@ -4,17 +4,17 @@ use std::collections::BTreeSet;
 
 use crate::apply::operator::Operator;
 use crate::apply::session::ApplySession;
-use crate::backend::{Backend, Etcd as _, HostOperations as _};
 use crate::base::finding::{Code, Finding};
 use crate::base::text::Text;
-use crate::cluster::member::{Health, MemberId, Name};
-use crate::cluster::model::is_same_process;
-use crate::cluster::observation::{LiveMember, Observation};
-use crate::cluster::quorum::Standing;
-use crate::evidence::intent::Intent;
-use crate::evidence::last_change::RecordedFailure;
+use crate::live::backend::{Backend, Etcd as _, HostOperations as _};
+use crate::model::cluster::member::{Health, MemberId, Name};
+use crate::model::cluster::model::is_same_process;
+use crate::model::cluster::observation::{LiveMember, Observation};
+use crate::model::cluster::quorum::Standing;
+use crate::model::record::intent::Intent;
+use crate::model::record::last_change::RecordedFailure;
 use crate::plan::purpose::PlanPurpose;
-use crate::plan_checks::leftovers::FinishedWork;
+use crate::planner::likely_mistakes::leftovers::FinishedWork;
 use crate::planner::way_back::reach::{BegunStarts, ChangeExtent, ChangeReach};
 use crate::planner::way_back::{StoppedChange, WayBack};
 

@@ -13,17 +13,17 @@ use crate::apply::run::out_of_time;
 use crate::apply::run_loop::RunEnvironment as _;
 use crate::apply::session::ApplySession;
 use crate::apply::session::when_to_lock::LONG_ABSENCE;
-use crate::backend::{Backend, Clock as _, HostOperations as _};
 use crate::base::amount::TimeSpan;
 use crate::base::finding::{Code, Finding};
 use crate::base::help::HintTask;
-use crate::cluster::action::Action;
-use crate::cluster::member::{Health, Role};
-use crate::cluster::op::Op;
-use crate::evidence::hosts::{ApiReadiness, ApiServer, ControlPlane};
 use crate::gather::look::look;
+use crate::live::backend::{Backend, Clock as _, HostOperations as _};
+use crate::model::cluster::action::Action;
+use crate::model::cluster::member::{Health, Role};
+use crate::model::cluster::op::Op;
+use crate::model::evidence::hosts::{ApiReadiness, ApiServer, ControlPlane};
 use crate::plan::api_servers::PausedApiServer;
-use crate::progress::Progress;
+use crate::planner::progress::Progress;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 

@@ -23,19 +23,19 @@ use crate::apply::session::write_check::WriteCheck;
 use crate::base::finding::{Code, Finding};
 use crate::base::help::HintTask;
 use crate::base::version::Version;
-use crate::cluster::action::Action;
-use crate::cluster::member::{Health, MemberId, Role};
-use crate::cluster::observation::LiveMember;
-use crate::cluster::op::Op;
-use crate::host_checks::delete_or_rename_data::WhyUnverified;
+use crate::model::cluster::action::Action;
+use crate::model::cluster::member::{Health, MemberId, Role};
+use crate::model::cluster::observation::LiveMember;
+use crate::model::cluster::op::Op;
+use crate::model::topology::Hook;
 use crate::plan::api_servers::PausedApiServer;
 use crate::plan::hooks::takes_out_of_service;
 use crate::plan::preparation::{CompletedPreparations, Preparation};
 use crate::plan::provisioning::Provision;
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::{Plan, Step};
-use crate::progress::Progress;
-use crate::topology::Hook;
+use crate::planner::host_readiness::delete_or_rename_data::WhyUnverified;
+use crate::planner::progress::Progress;
 
 /// An auxiliary task of a run that is not a step of the plan, such as a hook or a check.
 #[derive(Debug)]

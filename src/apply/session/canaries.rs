@@ -15,16 +15,16 @@ use crate::apply::run_loop::RunEnvironment as _;
 use crate::apply::session::ApplySession;
 use crate::apply::session::changed_members::{ChangedMembers, StartedWith};
 use crate::apply::session::last_apply_record::ApplyRecordStatus;
-use crate::backend::Backend;
 use crate::base::amount::TimeSpan;
 use crate::base::finding::{Code, Finding};
-use crate::cluster::action::Action;
-use crate::cluster::member::{Health, MemberId};
-use crate::cluster::observation::LiveMember;
-use crate::cluster::op::Op;
+use crate::live::backend::Backend;
+use crate::model::cluster::action::Action;
+use crate::model::cluster::member::{Health, MemberId};
+use crate::model::cluster::observation::LiveMember;
+use crate::model::cluster::op::Op;
 use crate::plan::Step;
 use crate::plan::purpose::PlanPurpose;
-use crate::progress::Progress;
+use crate::planner::progress::Progress;
 
 /// The pause between two observations of a watch.
 const INTERVAL: Duration = Duration::from_millis(250);

@@ -10,11 +10,11 @@ use crate::apply::run::FailedMember;
 use crate::apply::run_loop::RunEnvironment as _;
 use crate::apply::session::ApplySession;
 use crate::apply::session::write_check::WriteCheck;
-use crate::backend::Backend;
 use crate::base::finding::Finding;
-use crate::cluster::action::Action;
-use crate::cluster::member::{Health, MemberId, Name};
-use crate::cluster::observation::{LastApply, LiveMember};
+use crate::live::backend::Backend;
+use crate::model::cluster::action::Action;
+use crate::model::cluster::member::{Health, MemberId, Name};
+use crate::model::cluster::observation::{LastApply, LiveMember};
 use crate::plan::Step;
 use crate::plan::job::Job;
 

@@ -8,16 +8,16 @@ use crate::apply::crashes::with_remedies;
 use crate::apply::operator::Operator;
 use crate::apply::run_loop::RunEnvironment as _;
 use crate::apply::session::ApplySession;
-use crate::backend::{Backend, Etcd as _, HostOperations as _};
 use crate::base::finding::{Code, Finding};
 use crate::base::text::Text;
-use crate::cluster::member::Health;
-use crate::cluster::observation::LiveMember;
 use crate::diagnosis::outage::{EndpointRejections, MemberFault, RunningStart};
-use crate::evidence::etcd_log::FailedHandshakes;
-use crate::evidence::hosts::HostReport;
-use crate::host_checks::start_obstacles::FailureCause;
+use crate::live::backend::{Backend, Etcd as _, HostOperations as _};
+use crate::model::cluster::member::Health;
+use crate::model::cluster::observation::LiveMember;
+use crate::model::evidence::etcd_log::FailedHandshakes;
+use crate::model::evidence::hosts::HostReport;
 use crate::plan::job::Job;
+use crate::planner::host_readiness::start_obstacles::FailureCause;
 
 /// How long a member must be unhealthy before its host is probed, and the pause between two probes.
 const INTERVAL: Duration = Duration::from_secs(6);

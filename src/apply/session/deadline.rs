@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 
-use crate::backend::Clock;
 use crate::base::finding::{Code, Finding};
+use crate::live::backend::Clock;
 
 /// The time limit for an action that begins after the deadline, to undo a failed step.
 const TO_UNDO: Duration = Duration::from_secs(60);

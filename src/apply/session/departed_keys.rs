@@ -1,10 +1,10 @@
 //! The last effect of a change: deleting the keys of the members that have left their hosts.
-//! `host_checks/departed_keys.rs` decides which.
+//! `planner/host_readiness/departed_keys.rs` decides which.
 
 use crate::apply::operator::Operator;
 use crate::apply::session::ApplySession;
-use crate::backend::{Backend, HostOperations as _};
 use crate::base::finding::Finding;
+use crate::live::backend::{Backend, HostOperations as _};
 
 impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// Deletes the plan's keys. A host that fails only gets a warning: it is retired, and may never answer again.

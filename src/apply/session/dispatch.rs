@@ -4,11 +4,11 @@ use super::ApplySession;
 use super::auxiliary_tasks::{self, AuxiliaryTask, RunPhase};
 use crate::apply::operator::Operator;
 use crate::apply::run_loop::AfterAuxiliaryTasks;
-use crate::backend::{Backend, Etcd as _, EtcdCall};
 use crate::base::finding::Finding;
-use crate::cluster::action::Action;
-use crate::cluster::observation::Disturbance;
-use crate::cluster::op::Op;
+use crate::live::backend::{Backend, Etcd as _, EtcdCall};
+use crate::model::cluster::action::Action;
+use crate::model::cluster::observation::Disturbance;
+use crate::model::cluster::op::Op;
 
 impl<'p, B: Backend, O: Operator + Send> ApplySession<'p, B, O> {
     pub(super) fn next_auxiliary_task(&self, phase: RunPhase<'_>) -> Option<AuxiliaryTask<'p>> {

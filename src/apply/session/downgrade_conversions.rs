@@ -7,8 +7,8 @@ use std::collections::BTreeSet;
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{HintFlag, HintPremise, HintTask};
 use crate::base::version::Version;
-use crate::cluster::member::MemberId;
-use crate::cluster::observation::{Disturbance, LiveMember, Observation};
+use crate::model::cluster::member::MemberId;
+use crate::model::cluster::observation::{Disturbance, LiveMember, Observation};
 
 /// The members known to have converted their data for a downgrade, as seen by this run or an unfinished earlier one.
 #[derive(Debug, Default)]

@@ -8,16 +8,16 @@ use std::time::Duration;
 use crate::apply::MAX_AGE;
 use crate::apply::operator::Operator;
 use crate::apply::session::ApplySession;
-use crate::backend::{Backend, Clock as _, Etcd as _};
 use crate::base::version::Version;
-use crate::cluster::action::Action;
-use crate::cluster::member::{Health, MemberId, Role};
-use crate::cluster::observation::Observation;
-use crate::evidence::certificates::Certificates;
-use crate::evidence::comparison::Comparison;
-use crate::evidence::features::Features;
-use crate::evidence::recording::{Evidence, Recording};
-use crate::progress::Progress;
+use crate::live::backend::{Backend, Clock as _, Etcd as _};
+use crate::model::cluster::action::Action;
+use crate::model::cluster::member::{Health, MemberId, Role};
+use crate::model::cluster::observation::Observation;
+use crate::model::evidence::certificates::Certificates;
+use crate::model::evidence::comparison::Comparison;
+use crate::model::evidence::features::Features;
+use crate::model::evidence::recording::{Evidence, Recording};
+use crate::planner::progress::Progress;
 
 /// How long a comparison of the data stays valid while the same processes run in the same roles.
 const COMPARISON_LASTS: Duration = Duration::from_secs(30);

@@ -6,15 +6,15 @@ use crate::apply::operator::Operator;
 use crate::apply::run_loop::RunEnvironment as _;
 use crate::apply::session::ApplySession;
 use crate::apply::session::dead_ends::DeadEndSearch;
-use crate::backend::{Backend, Etcd as _, HostOperations as _};
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintTask};
-use crate::cluster::member::{Health, Name};
-use crate::cluster::observation::LiveMember;
 use crate::diagnosis::outage::{MemberFault, MemberOnHost};
-use crate::evidence::hosts::{HostReport, LastStart};
-use crate::host_checks::start_obstacles::FailureCause;
+use crate::live::backend::{Backend, Etcd as _, HostOperations as _};
+use crate::model::cluster::member::{Health, Name};
+use crate::model::cluster::observation::LiveMember;
+use crate::model::evidence::hosts::{HostReport, LastStart};
 use crate::plan::job::Job;
+use crate::planner::host_readiness::start_obstacles::FailureCause;
 
 /// The pause between two probes of a member that shows no sign of life.
 const INTERVAL: Duration = Duration::from_secs(3);
@@ -260,7 +260,7 @@ fn explain(failure: &mut Finding, fault: MemberFault, start: &Job) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::topology::MemberSpec;
+    use crate::model::topology::MemberSpec;
 
     #[test]
     fn a_member_that_dies_after_it_has_served_is_probed() {

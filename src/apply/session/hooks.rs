@@ -8,17 +8,17 @@ use std::collections::BTreeSet;
 use crate::apply::Event;
 use crate::apply::operator::Operator;
 use crate::apply::session::ApplySession;
-use crate::backend::keys::out_of_service;
-use crate::backend::{Backend, Etcd as _, HostOperations as _, JournalLine};
 use crate::base::finding::{Code, Finding};
 use crate::base::help::HintTask;
 use crate::base::text::Text;
-use crate::cluster::member::MemberId;
-use crate::cluster::observation::LiveMember;
+use crate::live::backend::{Backend, Etcd as _, HostOperations as _, JournalLine};
+use crate::live::records::out_of_service;
+use crate::model::cluster::member::MemberId;
+use crate::model::cluster::observation::LiveMember;
+use crate::model::topology::Hook;
 use crate::plan::Step;
 use crate::plan::hooks::HookCall;
 use crate::plan::job::Job;
-use crate::topology::Hook;
 
 /// The hooks that a run has called, and those still due.
 #[derive(Debug, Default)]

@@ -7,15 +7,15 @@ use crate::apply::operator::Operator;
 use crate::apply::run_loop::RunEnvironment as _;
 use crate::apply::session::ApplySession;
 use crate::apply::session::failed_start::WatchedStart;
-use crate::backend::{Backend, HostOperations as _};
 use crate::base::amount::TimeSpan;
 use crate::base::finding::{Code, Finding, Severity};
 use crate::base::text::Text;
-use crate::cluster::action::Action;
-use crate::drivers::Script;
-use crate::host_checks::delete_or_rename_data::{ObstacleToKeeping, WhyUnverified};
+use crate::live::backend::{Backend, HostOperations as _};
+use crate::live::drivers::Script;
+use crate::model::cluster::action::Action;
 use crate::plan::Step;
 use crate::plan::job::Job;
+use crate::planner::host_readiness::delete_or_rename_data::{ObstacleToKeeping, WhyUnverified};
 
 /// The pause between two probes for a process that is starting.
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);

@@ -12,20 +12,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::apply::Event;
 use crate::apply::operator::Operator;
 use crate::apply::session::ApplySession;
-use crate::backend::keys::installs;
-use crate::backend::{Backend, HostOperations as _};
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag, HintPremise, HintSubcommand, HintTask};
 use crate::base::version::Version;
-use crate::cluster::member::Name;
-use crate::cluster::observation::LiveMember;
-use crate::evidence::installs::{InstallRecord, InstallRecords};
-use crate::host_checks::verdict::HostCheck;
+use crate::live::backend::{Backend, HostOperations as _};
+use crate::live::records::installs;
+use crate::model::cluster::member::Name;
+use crate::model::cluster::observation::LiveMember;
+use crate::model::evidence::installs::{InstallRecord, InstallRecords};
+use crate::model::topology::Hook;
 use crate::plan::hooks::HookCall;
 use crate::plan::job::Job;
 use crate::plan::provisioning::{Binaries, BinarySource, Provision};
 use crate::plan::{Plan, Step};
-use crate::topology::Hook;
+use crate::planner::host_readiness::verdict::HostCheck;
 
 /// The calls of the `install` hook by this run and by earlier ones.
 #[derive(Debug, Default)]

@@ -8,22 +8,22 @@ use crate::apply::operator::Operator;
 use crate::apply::session::ApplySession;
 use crate::apply::session::changed_members::StartedWith;
 use crate::apply::session::settings::SettingsState;
-use crate::backend::keys::last_apply::{self, ApplyAuthor, ApplyStateToRecord, RecordDestination};
-use crate::backend::keys::{deferred, installs, out_of_service};
-use crate::backend::{Backend, Etcd as _};
 use crate::base::finding::{Code, Finding};
-use crate::cluster::member::{MemberId, Name};
-use crate::cluster::observation::{LastApply, Observation};
-use crate::cluster::op::Op;
-use crate::etcd::lock::key_unavailable;
-use crate::evidence::intent::{BegunRecovery, Intent, Restarted};
-use crate::evidence::last_change::LastChange;
-use crate::evidence::reviewed_scope::ReviewedScope;
+use crate::live::backend::{Backend, Etcd as _};
+use crate::live::etcd::lock::key_unavailable;
+use crate::live::records::last_apply::{self, ApplyAuthor, ApplyStateToRecord, RecordDestination};
+use crate::live::records::{deferred, installs, out_of_service};
+use crate::model::cluster::member::{MemberId, Name};
+use crate::model::cluster::observation::{LastApply, Observation};
+use crate::model::cluster::op::Op;
+use crate::model::record::intent::{BegunRecovery, Intent, Restarted};
+use crate::model::record::last_change::LastChange;
+use crate::model::record::reviewed_scope::ReviewedScope;
+use crate::model::topology::Hook;
 use crate::plan::caveats::Caveat;
 use crate::plan::outline::outline_without;
 use crate::plan::purpose::PlanPurpose;
-use crate::progress::done::earlier_restarts::ProcessComparison;
-use crate::topology::Hook;
+use crate::planner::progress::done::earlier_restarts::ProcessComparison;
 
 /// What a run knows about the cluster's record of the last apply.
 #[derive(Default)]

@@ -2,14 +2,14 @@
 
 use crate::apply::operator::Operator;
 use crate::apply::session::ApplySession;
-use crate::backend::{Backend, Etcd as _, HostOperations as _};
 use crate::base::finding::Finding;
-use crate::cluster::action::Action;
-use crate::cluster::op::Op;
-use crate::drivers::CopyProgress;
 use crate::gather::look::is_no_answer;
+use crate::live::backend::{Backend, Etcd as _, HostOperations as _};
+use crate::live::drivers::CopyProgress;
+use crate::model::cluster::action::Action;
+use crate::model::cluster::op::Op;
 use crate::plan::job::Job;
-use crate::progress::interrupted_move::{is_outage_of, moves_only_voter, outage_record};
+use crate::planner::progress::interrupted_move::{is_outage_of, moves_only_voter, outage_record};
 
 impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// Performs the `moveData` step by streaming.

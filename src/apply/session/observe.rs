@@ -2,9 +2,9 @@
 
 use crate::apply::operator::Operator;
 use crate::apply::session::ApplySession;
-use crate::backend::{Backend, Etcd as _};
 use crate::base::finding::{Code, Finding, Severity};
-use crate::cluster::model::ClusterModel;
+use crate::live::backend::{Backend, Etcd as _};
+use crate::model::cluster::model::ClusterModel;
 use crate::plan::purpose::PlanPurpose;
 
 impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {

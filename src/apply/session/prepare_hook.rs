@@ -18,18 +18,18 @@ use crate::apply::operator::Operator;
 use crate::apply::run::interrupted;
 use crate::apply::run_loop::RunEnvironment as _;
 use crate::apply::session::ApplySession;
-use crate::backend::{Backend, Etcd, JournalLine};
 use crate::base::finding::{Code, Finding, Severity};
 use crate::base::help::HintTask;
 use crate::base::text::{Text, listed};
-use crate::cluster::member::Name;
-use crate::cluster::observation::Observation;
-use crate::evidence::hosts::{HostSection, MemberSites, SettingChange};
-use crate::evidence::peer_certificates::PeerIssuers;
 use crate::gather::hosts::check_hosts;
-use crate::host_checks::verdict::HostCheck;
+use crate::live::backend::{Backend, Etcd, JournalLine};
+use crate::model::cluster::member::Name;
+use crate::model::cluster::observation::Observation;
+use crate::model::evidence::hosts::{HostSection, MemberSites, SettingChange};
+use crate::model::evidence::peer_certificates::PeerIssuers;
 use crate::plan::{Plan, Step};
-use crate::progress::stale::prepare_hook as stale;
+use crate::planner::host_readiness::verdict::HostCheck;
+use crate::planner::progress::stale::prepare_hook as stale;
 
 /// How long new connections may fail after the hook. An installer that replaces the certificates of all members has
 /// broken them for a minute.

@@ -1,4 +1,4 @@
-//! How a run puts binaries and certificates on the hosts. `host_checks/provisioning.rs` decides which.
+//! How a run puts binaries and certificates on the hosts. `planner/host_readiness/provisioning.rs` decides which.
 //!
 //! ```text
 //! for each existing member:   write its TLS files -> see them in a new handshake -> reconnect -> is it still healthy?
@@ -13,15 +13,15 @@ use crate::apply::operator::Operator;
 use crate::apply::run::interrupted;
 use crate::apply::run_loop::{AfterAuxiliaryTasks, RunEnvironment as _};
 use crate::apply::session::ApplySession;
-use crate::backend::{Backend, Etcd as _, HostOperations};
 use crate::base::finding::{Code, Finding};
 use crate::base::help::HintTask;
 use crate::base::text::{Text, listed};
-use crate::cluster::member::Health;
-use crate::cluster::observation::Observation;
-use crate::evidence::hosts::HostSection;
-use crate::host_checks::tls_files::{restart_job, url_that_shows};
+use crate::live::backend::{Backend, Etcd as _, HostOperations};
+use crate::model::cluster::member::Health;
+use crate::model::cluster::observation::Observation;
+use crate::model::evidence::hosts::HostSection;
 use crate::plan::provisioning::{Provided, Provision};
+use crate::planner::host_readiness::tls_files::{restart_job, url_that_shows};
 
 /// How long members that have rejected each other may take to connect and elect a leader.
 const ELECTION_PATIENCE: Duration = Duration::from_secs(20);

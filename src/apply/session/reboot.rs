@@ -15,19 +15,19 @@ use crate::apply::operator::Operator;
 use crate::apply::run_loop::RunEnvironment as _;
 use crate::apply::session::ApplySession;
 use crate::apply::session::failed_start::WatchedStart;
-use crate::backend::{Backend, HostOperations as _};
 use crate::base::finding::{Code, Finding, Severity};
 use crate::base::text::Text;
-use crate::cluster::action::Action;
-use crate::cluster::member::{Health, MemberId};
-use crate::cluster::model::{ClusterModel, is_same_start};
-use crate::cluster::observation::LiveMember;
-use crate::drivers::Script;
-use crate::evidence::reboots::{BootId, HostRebootState, Reboots};
-use crate::host_checks::start_obstacles::would_change_version;
-use crate::host_checks::verdict::check_reboots;
+use crate::live::backend::{Backend, HostOperations as _};
+use crate::live::drivers::Script;
+use crate::model::cluster::action::Action;
+use crate::model::cluster::member::{Health, MemberId};
+use crate::model::cluster::model::{ClusterModel, is_same_start};
+use crate::model::cluster::observation::LiveMember;
+use crate::model::record::reboots::{BootId, HostRebootState, Reboots};
 use crate::plan::Step;
 use crate::plan::job::Job;
+use crate::planner::host_readiness::start_obstacles::would_change_version;
+use crate::planner::host_readiness::verdict::check_reboots;
 use crate::planner::procedures::reboots::{no_start_time, with_repairs};
 
 /// The pause after a failed login to a host that is booting. A firewall may ban an address that tries too often.

@@ -5,19 +5,19 @@ use std::mem;
 
 use crate::apply::operator::Operator;
 use crate::apply::session::ApplySession;
-use crate::backend::keys::last_apply;
-use crate::backend::{Backend, HostOperations as _};
 use crate::base::finding::Finding;
-use crate::cluster::action::Action;
-use crate::cluster::member::{MemberId, Name};
-use crate::cluster::observation::Observation;
-use crate::cluster::op::Op;
-use crate::etcd_config::{SettingName, SettingValues};
-use crate::evidence::originals::StartOriginals;
-use crate::evidence::settings_record::{SettingsRecord, is_named};
+use crate::live::backend::{Backend, HostOperations as _};
+use crate::live::records::last_apply;
+use crate::model::cluster::action::Action;
+use crate::model::cluster::member::{MemberId, Name};
+use crate::model::cluster::observation::Observation;
+use crate::model::cluster::op::Op;
+use crate::model::etcd_config::{SettingName, SettingValues};
+use crate::model::evidence::originals::StartOriginals;
+use crate::model::evidence::settings_record::{SettingsRecord, is_named};
+use crate::model::topology::MemberSpec;
 use crate::plan::job::Job;
 use crate::planner::drift::reverts::cleanup_jobs;
-use crate::topology::MemberSpec;
 
 /// The record of the members' settings, both as stored in the cluster and with this run's updates.
 #[derive(Default)]

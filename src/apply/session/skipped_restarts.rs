@@ -10,11 +10,11 @@ use futures_util::future::join_all;
 
 use crate::apply::operator::Operator;
 use crate::apply::session::ApplySession;
-use crate::backend::{Backend, HostOperations as _};
 use crate::base::finding::Finding;
-use crate::cluster::action::Action;
-use crate::cluster::member::{Health, MemberId, Name};
-use crate::cluster::observation::LiveMember;
+use crate::live::backend::{Backend, HostOperations as _};
+use crate::model::cluster::action::Action;
+use crate::model::cluster::member::{Health, MemberId, Name};
+use crate::model::cluster::observation::LiveMember;
 use crate::plan::job::Job;
 
 /// What a run knows about the restarts that its plan allows it to skip.

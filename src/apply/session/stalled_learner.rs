@@ -9,11 +9,11 @@ use crate::apply::Event;
 use crate::apply::operator::Operator;
 use crate::apply::run_loop::RunEnvironment as _;
 use crate::apply::session::ApplySession;
-use crate::backend::{Backend, Clock as _, Etcd as _, HostOperations as _};
 use crate::base::finding::Finding;
 use crate::base::text::Text;
 use crate::base::url::Url;
-use crate::evidence::examination::Contact;
+use crate::live::backend::{Backend, Clock as _, Etcd as _, HostOperations as _};
+use crate::model::evidence::examination::Contact;
 use crate::plan::job::Job;
 
 /// How long after its start a stalled learner is still worth restarting.

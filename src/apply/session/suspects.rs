@@ -5,13 +5,13 @@ use std::collections::BTreeSet;
 
 use crate::apply::operator::Operator;
 use crate::apply::session::ApplySession;
-use crate::backend::Backend;
-use crate::backend::keys::last_apply;
 use crate::base::finding::Code;
-use crate::cluster::member::MemberId;
-use crate::cluster::observation::LiveMember;
-use crate::etcd::lock::key_unavailable;
-use crate::evidence::last_change::{LastChange, RecordedFailure};
+use crate::live::backend::Backend;
+use crate::live::etcd::lock::key_unavailable;
+use crate::live::records::last_apply;
+use crate::model::cluster::member::MemberId;
+use crate::model::cluster::observation::LiveMember;
+use crate::model::record::last_change::{LastChange, RecordedFailure};
 
 impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// The members that were suspect before this run. They stay so until its end, so that it picks the leaders that the

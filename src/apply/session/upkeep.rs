@@ -4,12 +4,12 @@ use std::path::Path;
 
 use crate::apply::operator::Operator;
 use crate::apply::session::ApplySession;
-use crate::backend::{Backend, Clock as _, Etcd as _, EtcdCall};
 use crate::base::finding::{Code, Finding};
 use crate::base::local_path::local_path;
 use crate::base::version::Version;
-use crate::cluster::action::Action;
-use crate::progress::stale::health::check_survived;
+use crate::live::backend::{Backend, Clock as _, Etcd as _, EtcdCall};
+use crate::model::cluster::action::Action;
+use crate::planner::progress::stale::health::check_survived;
 
 impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// Saves the database, once for each plan. If members hold different data, it comes from a trusted one.

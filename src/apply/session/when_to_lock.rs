@@ -6,15 +6,15 @@ use crate::apply::MAX_AGE;
 use crate::apply::operator::Operator;
 use crate::apply::session::ApplySession;
 use crate::apply::session::last_apply_record::ApplyRecordStatus;
-use crate::backend::{Backend, Clock as _, Etcd, Lease as _};
 use crate::base::finding::{Code, Finding, Severity};
 use crate::base::help::{Hint, HintFlag, HintPremise, HintSubcommand, HintTask};
-use crate::cluster::member::Health;
-use crate::cluster::model::ClusterModel;
-use crate::cluster::observation::Observation;
-use crate::etcd::lock::lost_lock;
-use crate::etcd::{LockAttempt, check_lock_age};
-use crate::progress::stale::disks::after_recovery;
+use crate::live::backend::{Backend, Clock as _, Etcd, Lease as _};
+use crate::live::etcd::lock::lost_lock;
+use crate::live::etcd::{LockAttempt, check_lock_age};
+use crate::model::cluster::member::Health;
+use crate::model::cluster::model::ClusterModel;
+use crate::model::cluster::observation::Observation;
+use crate::planner::progress::stale::disks::after_recovery;
 
 /// How long a lock may go unconfirmed before another apply may have run in the meantime. Waiting for an election never
 /// takes this long.

@@ -7,12 +7,12 @@ use crate::apply::operator::Operator;
 use crate::apply::run::{interrupted, out_of_time};
 use crate::apply::run_loop::RunEnvironment as _;
 use crate::apply::session::ApplySession;
-use crate::backend::{Backend, Etcd as _, WriteError};
 use crate::base::amount::TimeSpan;
 use crate::base::finding::{Code, Finding};
-use crate::cluster::member::Role;
-use crate::cluster::observation::LiveMember;
-use crate::evidence::intent::LAST_APPLY_KEY;
+use crate::live::backend::{Backend, Etcd as _, WriteError};
+use crate::model::cluster::member::Role;
+use crate::model::cluster::observation::LiveMember;
+use crate::model::record::intent::LAST_APPLY_KEY;
 
 /// The pause before a write is retried.
 const RETRY: Duration = Duration::from_millis(250);

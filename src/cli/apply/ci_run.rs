@@ -8,8 +8,8 @@ use tokio::process::Command;
 use crate::cli::connection::variable;
 use crate::cli::file::{self, ExtendedFiles, LoadedTopology};
 use crate::cli::fleet::resolved;
-use crate::drivers::without_password;
-use crate::evidence::last_change::CiRun;
+use crate::live::drivers::without_password;
+use crate::model::record::last_change::CiRun;
 
 /// Returns the run of GitHub Actions or GitLab CI that applies `wanted`, or `None` outside CI.
 pub(super) async fn current(wanted: &LoadedTopology) -> Option<CiRun> {

@@ -10,7 +10,7 @@ use crate::base::finding::{Code, Finding};
 use crate::cli::apply::lost_consent::LostConsent;
 use crate::cli::args::ApplyArgs;
 use crate::cli::console::{Console, cancelled};
-use crate::cluster::op::Op;
+use crate::model::cluster::op::Op;
 use crate::plan::Plan;
 use crate::plan::caveats::Caveat;
 use crate::plan::outline::{outline, restores_backup};

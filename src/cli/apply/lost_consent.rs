@@ -5,7 +5,7 @@
 
 use crate::base::finding::{Code, Finding};
 use crate::cli::args::ApplyArgs;
-use crate::cluster::member::{MemberId, Name};
+use crate::model::cluster::member::{MemberId, Name};
 use crate::plan::Plan;
 
 /// The members that a plan gives up unseen, and the values of `--confirm-lost`.

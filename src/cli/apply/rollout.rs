@@ -1,12 +1,11 @@
 //! Carries out a rollout: plans all clusters, and then applies them one at a time, as their verdicts allow.
 
-use crate::evidence::fleet_recording::RecordedState;
-use crate::evidence::intent::Intent;
-use crate::evidence::recording::Recording;
+use crate::model::evidence::fleet_recording::RecordedState;
+use crate::model::evidence::recording::Recording;
+use crate::model::record::intent::Intent;
 use std::collections::BTreeSet;
 
 use crate::apply::expected_change_id;
-use crate::backend::keys::last_apply;
 use crate::base::finding::{Code, Finding, Severity};
 use crate::base::text::Text;
 use crate::cli::apply::recorder::ResultRecorder;
@@ -18,17 +17,18 @@ use crate::cli::fleet::{self, Fleet, FleetFile};
 use crate::cli::plan::{find_duplicates, with_duplicates};
 use crate::cli::planning::{plan_file, request};
 use crate::cli::{Exit, block_on};
-use crate::evidence::last_change::LastChange;
-use crate::evidence::reviewed_scope::ReviewedScope;
+use crate::live::records::last_apply;
+use crate::model::record::last_change::LastChange;
+use crate::model::record::reviewed_scope::ReviewedScope;
 use crate::plan::Plan;
+use crate::plan::reviews::footprint::members_digest;
+use crate::plan::reviews::next_change::{
+    LiveClusterState, PlanStatus, ReviewedPlan, RolloutCluster, RolloutDecision, StopReason, decide,
+};
+use crate::plan::step_safety::unfinished_apply;
 use crate::planner::plan_or_fetch::EvidenceFlags;
 use crate::report;
 use crate::report::rollout::{ClusterApplyResult, RolloutResultRow};
-use crate::reviews::footprint::members_digest;
-use crate::reviews::next_change::{
-    LiveClusterState, PlanStatus, ReviewedPlan, RolloutCluster, RolloutDecision, StopReason, decide,
-};
-use crate::safety::unfinished_apply;
 
 /// One cluster of a rollout.
 pub(crate) struct RolloutStage<'f> {

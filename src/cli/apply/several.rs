@@ -12,8 +12,10 @@ use crate::cli::fleet::{self, Fleet};
 use crate::cli::output::PlanResults;
 use crate::cli::planning::refuse_flags_for_one;
 use crate::plan::Plan;
+use crate::plan::reviews::next_change::{
+    PlanStatus, Review, ReviewedPlan, RolloutDecision, StopReason,
+};
 use crate::report::rollout;
-use crate::reviews::next_change::{PlanStatus, Review, ReviewedPlan, RolloutDecision, StopReason};
 
 pub(super) fn run(args: &ApplyArgs, console: Console) -> Result<Exit, Vec<Finding>> {
     let form =

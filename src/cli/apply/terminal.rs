@@ -11,7 +11,6 @@ use crate::apply::cluster_name::ClusterCheck;
 use crate::apply::live::Access;
 use crate::apply::phases::Desk;
 use crate::apply::without_run::Consent;
-use crate::backend::journal::{self, Journal};
 use crate::base::finding::{Code, Finding, Severity};
 use crate::base::text::Text;
 use crate::cli::activity;
@@ -23,10 +22,11 @@ use crate::cli::output::print;
 use crate::cli::progress::ProgressView;
 use crate::cli::recover::request::saved_backup;
 use crate::diagnosis::unfinished::UnfinishedApply;
-use crate::drivers::Machines;
-use crate::etcd::Cluster;
-use crate::evidence::hosts::HostSection;
-use crate::evidence::remains::RecoveryEvidence;
+use crate::live::drivers::Machines;
+use crate::live::etcd::Cluster;
+use crate::live::journal::{self, Journal};
+use crate::model::evidence::hosts::HostSection;
+use crate::model::evidence::remains::RecoveryEvidence;
 use crate::plan::Plan;
 
 pub(super) struct Terminal<'a> {

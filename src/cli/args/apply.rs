@@ -8,7 +8,7 @@ use color_print::cstr;
 use crate::base::amount::TimeSpan;
 use crate::cli::args::{ChangeRequestFlags, HostFlags, TextOrJson, recovery};
 use crate::cli::connection::ConnectionFlags;
-use crate::evidence::reviewed_scope::CHANGE_ID_LENGTH;
+use crate::model::record::reviewed_scope::CHANGE_ID_LENGTH;
 
 /// The arguments that conflict with the flags of a recovery, which is planned from one file and always reads the hosts.
 const NOT_WITH_RECOVERY: [&str; 14] = [

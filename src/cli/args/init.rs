@@ -12,7 +12,7 @@ use crate::base::text::{SIMPLE_NAME, is_simple_name};
 use crate::base::url::canonical_host;
 use crate::base::version::Version;
 use crate::cli::default_file;
-use crate::safety::newest_release;
+use crate::plan::step_safety::newest_release;
 
 #[derive(Debug, Args)]
 #[command(after_help = cstr!("\

@@ -2,7 +2,7 @@
 
 use clap::Args;
 
-use crate::evidence::databases::LeastFree;
+use crate::model::evidence::databases::LeastFree;
 use crate::planner::request::UpkeepRequest;
 
 /// The flags that conflict with `--defragment`, `--free-space` and `--reboot`, whose plans change no member.

@@ -13,9 +13,9 @@ use crate::cli::backup::parsed_name::{
     DIGEST_MARK, NAMELESS, NamedTime, ParsedBackupName, portable,
 };
 use crate::cli::file::unreadable;
-use crate::cluster::member::ClusterId;
+use crate::live::storage::entries;
+use crate::model::cluster::member::ClusterId;
 use crate::report::{code, counted};
-use crate::storage::entries;
 
 /// The parts that identify one cluster in the file names of its backups.
 pub(super) struct BackupNames {

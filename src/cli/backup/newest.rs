@@ -10,8 +10,8 @@ use crate::base::amount::{TimeSpan, age, date};
 use crate::base::finding::{Code, Finding};
 use crate::cli::backup::parsed_name::{NAMELESS, NamedCluster, NamedTime, ParsedBackupName};
 use crate::cli::file::unreadable;
+use crate::live::storage::{KUBESPRAY_SNAPSHOT, entries};
 use crate::report::code;
-use crate::storage::{KUBESPRAY_SNAPSHOT, entries};
 
 /// The allowed clock skew in seconds: how far in the future a backup may be dated.
 const CLOCK_SKEW: i64 = 3600;

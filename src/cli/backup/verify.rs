@@ -17,9 +17,9 @@ use crate::cli::args::{BackupArgs, TextOrJson, VerifyArgs};
 use crate::cli::backup::newest::{BackupFile, select};
 use crate::cli::console::Console;
 use crate::cli::{Exit, activity};
-use crate::etcd::{DrillResult, EtcdPrograms, snapshot_tool, tool_command};
+use crate::live::etcd::{DrillResult, EtcdPrograms, snapshot_tool, tool_command};
+use crate::live::storage::{BackupContents, UnpackedBackup, contents, count_keys};
 use crate::report::{OUTPUT_VERSION, counted};
-use crate::storage::{BackupContents, UnpackedBackup, contents, count_keys};
 
 /// A backup whose digest and pages are intact.
 #[derive(Serialize)]

@@ -3,7 +3,7 @@
 use clap::builder::NonEmptyStringValueParser;
 use clap::{ArgGroup, Args, ValueHint};
 
-use crate::topology::Ssh;
+use crate::model::topology::Ssh;
 
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Hosts", group(ArgGroup::new("over_ssh").multiple(true)))]

@@ -15,7 +15,7 @@ use tokio::time::timeout;
 
 use crate::base::finding::{Code, Finding};
 use crate::cli::etcdctl::command::{ExpectedInput, empty_login};
-use crate::drivers::{EtcdctlInput, RunningEtcdctl};
+use crate::live::drivers::{EtcdctlInput, RunningEtcdctl};
 
 /// How long etcdctl may take to end after Ctrl-C. `lock` and `elect` first give up their key.
 const PATIENCE: Duration = Duration::from_secs(10);

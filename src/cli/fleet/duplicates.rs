@@ -5,9 +5,9 @@ use std::path::Path;
 
 use crate::base::finding::Finding;
 use crate::cli::fleet::{Fleet, FleetFile};
-use crate::cluster::observation::Observation;
-use crate::plan_checks::duplicate_files::{ClusterIdentity, ClusterIndex};
-use crate::topology::TopologyContents;
+use crate::model::cluster::observation::Observation;
+use crate::model::topology::TopologyContents;
+use crate::planner::likely_mistakes::duplicate_files::{ClusterIdentity, ClusterIndex};
 
 /// Detects topology files that describe the same cluster.
 pub(crate) struct DuplicateDetector<'f> {

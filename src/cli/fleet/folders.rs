@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use crate::base::finding::{Code, Finding};
 use crate::cli::file::unreadable;
 use crate::cli::fleet::paths::{in_resolved_folder, resolved};
+use crate::model::topology::is_yaml;
 use crate::report::{code, counted};
-use crate::topology::is_yaml;
 
 #[derive(Default)]
 pub(super) struct TopologyFileListing {

@@ -11,11 +11,11 @@ use x509_parser::public_key::PublicKey;
 use crate::base::finding::{Code, Finding};
 use crate::base::input::Input;
 use crate::cli::file;
-use crate::etcd::PemFiles;
-use crate::evidence::hosts::Certificate;
+use crate::live::etcd::PemFiles;
+use crate::live::supplies::issue::new_key;
+use crate::model::evidence::hosts::Certificate;
+use crate::model::topology::WRITTEN_BY_ISSUE;
 use crate::report::code;
-use crate::supplies::issue::new_key;
-use crate::topology::WRITTEN_BY_ISSUE;
 
 pub(super) struct ApplicationFiles {
     folder: PathBuf,

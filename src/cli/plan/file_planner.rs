@@ -11,7 +11,7 @@ use crate::cli::fleet::{self, FileNames, FleetFile};
 use crate::cli::output::{fail, print};
 use crate::cli::planning::{plan_file, request};
 use crate::cli::recordings::Recordings;
-use crate::evidence::recording::Recording;
+use crate::model::evidence::recording::Recording;
 use crate::plan::Plan;
 use crate::plan::caveats::Caveat;
 use crate::planner::advice::make_with_advice;

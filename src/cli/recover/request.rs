@@ -12,20 +12,20 @@ use crate::cli::connection::ConnectionFlags;
 use crate::cli::console::Console;
 use crate::cli::file::{self, LoadedTopology};
 use crate::cli::{block_on, unfinished};
-use crate::cluster::member::Name;
-use crate::cluster::survey::{Backup, DiskState, Survey};
 use crate::diagnosis::unfinished::UnfinishedApply;
-use crate::drivers::Machines;
-use crate::etcd::Cluster;
-use crate::evidence::hosts::MemberSites;
-use crate::evidence::recording::{Evidence, Recording};
-use crate::evidence::remains::RecoveryEvidence;
-use crate::evidence::v2::Inspection;
 use crate::gather::remains::{DiskReading, survey};
+use crate::live::drivers::Machines;
+use crate::live::etcd::Cluster;
+use crate::live::storage::{BackupContents, UnpackedBackup, contents, count_keys};
+use crate::model::cluster::member::Name;
+use crate::model::cluster::survey::{Backup, DiskState, Survey};
+use crate::model::evidence::hosts::MemberSites;
+use crate::model::evidence::recording::{Evidence, Recording};
+use crate::model::evidence::remains::RecoveryEvidence;
+use crate::model::evidence::v2::Inspection;
+use crate::model::topology::{Driver, TopologyFile};
 use crate::plan::Plan;
 use crate::planner::request::{PlanRequest, PlanTask};
-use crate::storage::{BackupContents, UnpackedBackup, contents, count_keys};
-use crate::topology::{Driver, TopologyFile};
 
 /// A request for a recovery, with the contents of the files that its flags name.
 pub(in crate::cli) struct RecoveryRequest {

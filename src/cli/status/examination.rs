@@ -11,11 +11,11 @@ use crate::cli::hosts::{self, HostSource};
 use crate::cli::unfinished;
 use crate::diagnosis::outage::HostVerdict;
 use crate::diagnosis::unfinished::UnfinishedApply;
-use crate::etcd::Cluster;
-use crate::evidence::alarms::MemberAlarm;
-use crate::evidence::hosts::{HostFacts, MemberSites};
-use crate::evidence::recording::Evidence;
 use crate::gather::status::examine;
+use crate::live::etcd::Cluster;
+use crate::model::evidence::alarms::MemberAlarm;
+use crate::model::evidence::hosts::{HostFacts, MemberSites};
+use crate::model::evidence::recording::Evidence;
 use crate::report::{ClusterStatus, HostStatus};
 
 /// What `status` has found out about a cluster.

@@ -8,9 +8,9 @@ use crate::base::finding::{Code, Finding};
 use crate::base::help::Hint;
 use crate::base::text::listed;
 use crate::base::url::{Url, is_localhost};
-use crate::cluster::member::{ClusterId, MemberId};
-use crate::evidence::etcd_log::RejectedCallers;
-use crate::evidence::hosts::EtcdStarter;
+use crate::model::cluster::member::{ClusterId, MemberId};
+use crate::model::evidence::etcd_log::RejectedCallers;
+use crate::model::evidence::hosts::EtcdStarter;
 
 /// The most rejected clients to list. A whole fleet of clients may be rejected for one reason.
 const SHOWN_CLIENTS: usize = 5;

@@ -3,8 +3,8 @@
 use super::last_words::{describe_last_exit, quoted};
 use super::log_patterns::cause_in;
 use crate::base::text::Text;
-use crate::evidence::hosts::HostReport;
-use crate::host_checks::start_obstacles::FailureCause;
+use crate::model::evidence::hosts::HostReport;
+use crate::planner::host_readiness::start_obstacles::FailureCause;
 
 /// Says how the process ended, and what etcd logged last. Empty if the host does not show that.
 pub(crate) fn describe_crash(report: &HostReport) -> Vec<Text> {

@@ -3,8 +3,8 @@
 use super::{DiagnosedHost, HostFaults, OutageContext};
 use crate::base::finding::{Code, Finding};
 use crate::base::help::HintTask;
-use crate::evidence::hosts::{CrashLoop, Supervisor};
-use crate::host_checks::start_obstacles::FailureCause;
+use crate::model::evidence::hosts::{CrashLoop, Supervisor};
+use crate::planner::host_readiness::start_obstacles::FailureCause;
 
 impl OutageContext<'_> {
     /// Returns a finding for each crash loop. A loop that a fault already explains joins that fault's evidence instead.

@@ -9,14 +9,14 @@ use super::MemberFault;
 use super::last_words::quoted;
 use crate::base::text::Text;
 use crate::base::url::{Url, Urls};
-use crate::cluster::member::Health;
-use crate::cluster::observation::{LiveMember, Observation};
-use crate::etcd_config::urls;
-use crate::evidence::examination::EndpointRejection;
-use crate::evidence::hosts::{EtcdProcessState, HostFacts, LastStart};
-use crate::host_checks::start_obstacles::FailureCause;
+use crate::model::cluster::member::Health;
+use crate::model::cluster::observation::{LiveMember, Observation};
+use crate::model::etcd_config::urls;
+use crate::model::evidence::examination::EndpointRejection;
+use crate::model::evidence::hosts::{EtcdProcessState, HostFacts, LastStart};
+use crate::model::topology::{MemberSpec, Topology};
 use crate::plan::listening::{Listening, Traffic};
-use crate::topology::{MemberSpec, Topology};
+use crate::planner::host_readiness::start_obstacles::FailureCause;
 
 /// The URLs that have just turned etcdplan away.
 pub(crate) type EndpointRejections = BTreeMap<Url, EndpointRejection>;
@@ -156,7 +156,7 @@ impl RunningStart<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::evidence::hosts::RunningEtcd;
+    use crate::model::evidence::hosts::RunningEtcd;
     use crate::shared::notation::Notation as _;
 
     /// m3 has just been started, and does not answer.

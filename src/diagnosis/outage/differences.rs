@@ -4,12 +4,12 @@
 use super::{DiagnosedHost, OutageContext};
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag, HintMembers, HintSubcommand};
-use crate::cluster::member::Name;
-use crate::cluster::observation::Observation;
-use crate::evidence::closed_listeners::ClosedListeners;
-use crate::evidence::hosts::{HostDifference, LackingTools};
+use crate::model::cluster::member::Name;
+use crate::model::cluster::observation::Observation;
+use crate::model::evidence::closed_listeners::ClosedListeners;
+use crate::model::evidence::hosts::{HostDifference, LackingTools};
+use crate::model::topology::DriverKind;
 use crate::planner::drift::reverts;
-use crate::topology::DriverKind;
 
 impl OutageContext<'_> {
     /// Returns one note for each difference, which the members that have it share. `may_restart` says that nothing more

@@ -3,8 +3,8 @@
 use crate::base::finding::Finding;
 use crate::base::help::{Hint, StockHint};
 use crate::base::text::{Text, listed};
-use crate::cluster::member::Name;
-use crate::host_checks::start_obstacles::{FailureCause, StartObstacle};
+use crate::model::cluster::member::Name;
+use crate::planner::host_readiness::start_obstacles::{FailureCause, StartObstacle};
 
 /// The reason why one member does not serve, with the evidence and the manual repairs.
 #[derive(Clone, Debug)]

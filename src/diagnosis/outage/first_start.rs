@@ -6,11 +6,13 @@ use super::{DiagnosedHost, Incident, IncidentRemedy, OutageContext};
 use crate::base::finding::Code;
 use crate::base::help::{Hint, HintFlag, HintOrder, HintPremise, HintTask};
 use crate::base::text::{Text, listed};
-use crate::cluster::observation::BOOTSTRAP_TOKEN;
-use crate::etcd_config::InitialCluster;
-use crate::evidence::default_ids::DEFAULT_IDS;
-use crate::evidence::hosts::{DataState, EarlierCluster, EtcdProcessState, HostFacts, ListedMount};
-use crate::host_checks::start_obstacles::FailureCause;
+use crate::model::cluster::observation::BOOTSTRAP_TOKEN;
+use crate::model::etcd_config::InitialCluster;
+use crate::model::evidence::default_ids::DEFAULT_IDS;
+use crate::model::evidence::hosts::{
+    DataState, EarlierCluster, EtcdProcessState, HostFacts, ListedMount,
+};
+use crate::planner::host_readiness::start_obstacles::FailureCause;
 
 const LOOK_FOR_DATA: &str = "start nothing, and look for its data: `etcdplan explain W0737`";
 

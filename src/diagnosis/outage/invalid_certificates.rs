@@ -7,13 +7,13 @@ use crate::base::amount::date;
 use crate::base::finding::{Code, Finding, Severity};
 use crate::base::help::{Hint, HintFlag, HintPremise, HintSubcommand, HintTask, StockHint};
 use crate::base::text::listed;
-use crate::cluster::member::Name;
-use crate::evidence::certificates::AFTER_THE_CA;
-use crate::evidence::hosts::{FileState, MemberSites, ReasonToIssue, TlsWrite};
-use crate::evidence::recording::Recording;
-use crate::host_checks::start_obstacles::FailureCause;
-use crate::host_checks::tls_files;
+use crate::model::cluster::member::Name;
+use crate::model::evidence::certificates::AFTER_THE_CA;
+use crate::model::evidence::hosts::{FileState, MemberSites, ReasonToIssue, TlsWrite};
+use crate::model::evidence::recording::Recording;
 use crate::plan::Plan;
+use crate::planner::host_readiness::start_obstacles::FailureCause;
+use crate::planner::host_readiness::tls_files;
 use crate::planner::procedures::certificate_repair;
 
 impl<'a> OutageContext<'a> {

@@ -5,11 +5,11 @@ use super::{DiagnosedHost, MemberFault, OutageContext};
 use crate::base::amount::age;
 use crate::base::text::{Text, shortened};
 use crate::base::url::Url;
-use crate::evidence::etcd_log::LogComplaint;
-use crate::evidence::hosts::{
+use crate::model::evidence::etcd_log::LogComplaint;
+use crate::model::evidence::hosts::{
     EtcdProcessState, HostFacts, Kubelet, LastStart, ManifestState, Supervisor,
 };
-use crate::host_checks::start_obstacles::FailureCause;
+use crate::planner::host_readiness::start_obstacles::FailureCause;
 
 /// The length to which a quoted log message is shortened, so that it takes at most three lines.
 const QUOTED_BYTES: usize = 170;

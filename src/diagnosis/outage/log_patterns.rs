@@ -2,8 +2,8 @@
 //! version.
 
 use crate::base::text::Text;
-use crate::evidence::etcd_log::EtcdLog;
-use crate::host_checks::start_obstacles::FailureCause;
+use crate::model::evidence::etcd_log::EtcdLog;
+use crate::planner::host_readiness::start_obstacles::FailureCause;
 
 /// Lowercase substrings that identify each cause. The first match wins, so the order matters: "failed to open database"
 /// may continue with "permission denied".

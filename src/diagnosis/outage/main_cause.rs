@@ -6,27 +6,27 @@ use std::collections::BTreeSet;
 use super::MemberFault;
 use super::last_words::describe_last_exit;
 use super::log_patterns::{cause_in, is_start_without_data};
-use crate::access::port::CaSource;
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintTask, StockHint};
 use crate::base::text::{Text, listed};
 use crate::base::url::{Scheme, Url};
-use crate::cluster::member::{Health, Name};
-use crate::cluster::observation::LiveMember;
 use crate::diagnosis::process::{FILES_HELP, clients_hint, lacks_files};
-use crate::etcd_config::{SettingMistake, SettingName, urls};
-use crate::evidence::certificates::AFTER_THE_CA;
-use crate::evidence::default_ids::DEFAULT_IDS;
-use crate::evidence::hosts::{
+use crate::model::access::port::CaSource;
+use crate::model::cluster::member::{Health, Name};
+use crate::model::cluster::observation::LiveMember;
+use crate::model::etcd_config::{SettingMistake, SettingName, urls};
+use crate::model::evidence::certificates::AFTER_THE_CA;
+use crate::model::evidence::default_ids::DEFAULT_IDS;
+use crate::model::evidence::hosts::{
     DataState, EtcdProcessState, HostFacts, Kubelet, LastStart, ManifestState, OpenFiles,
     PeerReachability, Supervisor, WalOwner, advertised_client_urls,
 };
-use crate::host_checks::start_obstacles::{
+use crate::model::topology::Topology;
+use crate::plan::job::Job;
+use crate::planner::host_readiness::start_obstacles::{
     FIT_THE_PEERS, FailureCause, PUT_MANIFEST_BACK, PeerWithSettings, StartContext, StartObstacle,
     StartTrigger, has_urls, obstacles, occupies_port, peers_accept,
 };
-use crate::plan::job::Job;
-use crate::topology::Topology;
 
 /// One member, and all that is known about its host.
 pub(crate) struct MemberOnHost<'a> {

@@ -7,13 +7,13 @@ use super::{DiagnosedHost, MemberFault, OutageContext};
 use crate::base::finding::{Code, Finding};
 use crate::base::text::Text;
 use crate::base::url::{Url, Urls};
-use crate::cluster::member::{Health, MemberId, Name, Role};
-use crate::cluster::observation::LiveMember;
-use crate::etcd_config::{InitialCluster, SettingName, urls};
-use crate::evidence::default_ids;
-use crate::evidence::hosts::{DataDirectory, EtcdProcessState, HostFacts, WalOwner};
-use crate::host_checks::start_obstacles::FailureCause;
+use crate::model::cluster::member::{Health, MemberId, Name, Role};
+use crate::model::cluster::observation::LiveMember;
+use crate::model::etcd_config::{InitialCluster, SettingName, urls};
+use crate::model::evidence::default_ids;
+use crate::model::evidence::hosts::{DataDirectory, EtcdProcessState, HostFacts, WalOwner};
 use crate::plan::start_settings::CLUSTER_STATE;
+use crate::planner::host_readiness::start_obstacles::FailureCause;
 
 impl OutageContext<'_> {
     /// Returns a fault if the member list, the host's settings and its data disagree. Returns `None` if they agree, or

@@ -6,8 +6,8 @@ use crate::base::amount::Size;
 use crate::base::finding::{Code, Finding, Severity};
 use crate::base::help::Hint;
 use crate::base::text::{Text, listed};
-use crate::evidence::hosts::{PeerReachability, unchecked};
-use crate::host_checks::start_obstacles::{
+use crate::model::evidence::hosts::{PeerReachability, unchecked};
+use crate::planner::host_readiness::start_obstacles::{
     FailureCause, StartObstacle, StartTrigger, WAL_KIB, check_next_version,
 };
 

@@ -3,13 +3,13 @@
 //! The peer port knows no users or roles: whoever connects to it can read and change every key.
 
 use super::{DiagnosedHost, OutageContext};
-use crate::access::chain::Trust;
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintSubcommand};
 use crate::base::text::listed;
-use crate::cluster::member::Name;
-use crate::etcd_config::{MemberSettings, SettingName, urls};
-use crate::evidence::hosts::Supervisor;
+use crate::model::access::chain::Trust;
+use crate::model::cluster::member::Name;
+use crate::model::etcd_config::{MemberSettings, SettingName, urls};
+use crate::model::evidence::hosts::Supervisor;
 use crate::plan::start_settings::new_cluster_defaults::ALLOWED_HOSTNAME;
 use crate::plan::start_settings::tls_defaults::MEMBER_MARKER;
 

@@ -8,10 +8,10 @@ use super::{DiagnosedHost, MemberFault, OutageContext};
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag, HintSubcommand, HintTask};
 use crate::base::url::{Scheme, Url, Urls, is_localhost};
-use crate::cluster::observation::LiveMember;
-use crate::etcd_config::{SettingName, urls};
-use crate::evidence::hosts::{HostIdentity, PeerReachability, advertised_client_urls};
-use crate::host_checks::start_obstacles::{FailureCause, occupies_port};
+use crate::model::cluster::observation::LiveMember;
+use crate::model::etcd_config::{SettingName, urls};
+use crate::model::evidence::hosts::{HostIdentity, PeerReachability, advertised_client_urls};
+use crate::planner::host_readiness::start_obstacles::{FailureCause, occupies_port};
 
 impl OutageContext<'_> {
     /// Returns a fault if the peers of a member that does not serve cannot reach it at its listed URL.

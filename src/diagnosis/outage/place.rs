@@ -3,13 +3,13 @@
 use super::RemedyPlanInput;
 use crate::base::help::{Hint, HintTask};
 use crate::base::text::Text;
-use crate::cluster::member::{Health, Name, first_member};
-use crate::cluster::observation::{LiveMember, Observation};
-use crate::evidence::hosts::{
+use crate::model::cluster::member::{Health, Name, first_member};
+use crate::model::cluster::observation::{LiveMember, Observation};
+use crate::model::evidence::hosts::{
     CrashLoop, HostFacts, HostReport, LastStart, MemberSite, UnpublishedMember,
 };
+use crate::model::topology::{DataPolicy, MemberSpec, Topology};
 use crate::plan::diff::pair::{as_member, fits};
-use crate::topology::{DataPolicy, MemberSpec, Topology};
 
 pub(super) struct DiagnosedHost<'a> {
     pub site: &'a MemberSite,

@@ -8,19 +8,19 @@ use super::{DiagnosedHost, MemberFault, OutageContext};
 use crate::base::finding::Finding;
 use crate::base::help::{Hint, HintCommand, HintTask};
 use crate::base::json::FORMAT_VERSION;
-use crate::cluster::member::{Health, MemberId, Name, Role};
-use crate::cluster::observation::{Disturbance, LiveMember, Observation};
-use crate::evidence::hosts::{
+use crate::model::cluster::member::{Health, MemberId, Name, Role};
+use crate::model::cluster::observation::{Disturbance, LiveMember, Observation};
+use crate::model::evidence::hosts::{
     DataState, HostFacts, MemberSite, MemberSites, SiteProbeResult, UnpublishedMember,
 };
-use crate::evidence::recording::{Evidence, Recording};
-use crate::host_checks::start_obstacles::{FailureCause, has_urls};
+use crate::model::evidence::recording::{Evidence, Recording};
+use crate::model::topology::{DataPolicy, HostDefaults, MemberSpec, TopologyFile, errors_in};
 use crate::plan::diff::pair::fits;
 use crate::plan::retirement::Retirement;
 use crate::planner::advice::{HintChecker, assumed_remains};
+use crate::planner::host_readiness::start_obstacles::{FailureCause, has_urls};
 use crate::planner::request::PlanRequest;
 use crate::planner::unfinished::members::{JoiningMember, MemberListChange};
-use crate::topology::{DataPolicy, HostDefaults, MemberSpec, TopologyFile, errors_in};
 
 /// The topology, cluster and hosts as they will be once the operator has followed the hints so far.
 #[derive(Clone)]

@@ -11,10 +11,10 @@ use super::{DiagnosedHost, MemberFault, OutageContext};
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{HOW_TO_REPORT, Hint, HintFlag, HintPremise, HintTask};
 use crate::base::text::{Text, listed};
-use crate::cluster::member::{Name, Role};
-use crate::cluster::quorum::Standing;
-use crate::evidence::hosts::{DataState, HostFacts};
-use crate::host_checks::start_obstacles::FailureCause;
+use crate::model::cluster::member::{Name, Role};
+use crate::model::cluster::quorum::Standing;
+use crate::model::evidence::hosts::{DataState, HostFacts};
+use crate::planner::host_readiness::start_obstacles::FailureCause;
 
 use by_hand::by_hand;
 use commands::apply;

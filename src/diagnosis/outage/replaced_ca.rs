@@ -5,8 +5,8 @@ use super::{DiagnosedHost, HostFaults, Incident, IncidentRemedy, OutageContext};
 use crate::base::finding::{Code, Finding};
 use crate::base::help::Hint;
 use crate::base::text::listed;
-use crate::evidence::hosts::UntrustedAuthority;
-use crate::host_checks::start_obstacles::FailureCause;
+use crate::model::evidence::hosts::UntrustedAuthority;
+use crate::planner::host_readiness::start_obstacles::FailureCause;
 
 /// The members that only need a restart to trust the CA on their hosts.
 pub(super) struct ReplacedCa<'a> {

@@ -7,9 +7,9 @@ use super::{DiagnosedHost, Incident, MemberFault, OutageContext};
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintOrder, HintPremise};
 use crate::base::text::listed;
-use crate::cluster::member::Name;
-use crate::evidence::hosts::MemberSite;
-use crate::host_checks::start_obstacles::FailureCause;
+use crate::model::cluster::member::Name;
+use crate::model::evidence::hosts::MemberSite;
+use crate::planner::host_readiness::start_obstacles::FailureCause;
 
 /// One side of a split: hosts whose data could run together as one cluster.
 struct SplitSide<'a> {

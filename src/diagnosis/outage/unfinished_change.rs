@@ -3,7 +3,7 @@
 use super::remedy::RemedyPlanner;
 use super::{DiagnosedHost, HostFaults, Incident, IncidentRemedy, MemberFault, OutageContext};
 use crate::base::help::{Hint, HintOrder, HintStep};
-use crate::evidence::intent::Intent;
+use crate::model::record::intent::Intent;
 use crate::planner::unfinished::members::MemberListChange;
 
 impl<'a> OutageContext<'a> {

@@ -9,7 +9,7 @@ use crate::base::amount::age;
 use crate::base::finding::Code;
 use crate::base::help::{Hint, HintFlag, HintSubcommand};
 use crate::base::text::listed;
-use crate::host_checks::start_obstacles::FailureCause;
+use crate::planner::host_readiness::start_obstacles::FailureCause;
 
 const COPY: &str = "unused.db";
 

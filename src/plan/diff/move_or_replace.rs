@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag, HintPremise, HintTask};
-use crate::cluster::member::{Health, Name, Role};
-use crate::cluster::observation::{LiveMember, Machine};
-use crate::evidence::given_settings::settings_of;
+use crate::model::cluster::member::{Health, Name, Role};
+use crate::model::cluster::observation::{LiveMember, Machine};
+use crate::model::evidence::given_settings::settings_of;
+use crate::model::topology::{DataPolicy, MemberSpec, Topology};
 use crate::plan::diff::{ChangeKind, Requests};
-use crate::topology::{DataPolicy, MemberSpec, Topology};
 
 /// Returns the kind of change that makes a live member match its entry, and the reason. The change that fixes the most
 /// takes precedence.

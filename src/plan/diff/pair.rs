@@ -4,9 +4,9 @@
 //! strongest criterion is tried first, and an ambiguous match is refused.
 
 use crate::base::finding::{Code, Finding};
-use crate::cluster::member::MemberId;
-use crate::cluster::observation::{LiveMember, Observation};
-use crate::topology::{MemberSpec, Topology};
+use crate::model::cluster::member::MemberId;
+use crate::model::cluster::observation::{LiveMember, Observation};
+use crate::model::topology::{MemberSpec, Topology};
 
 /// The result of matching the file's entries to the live members.
 #[derive(Clone, Debug, Default)]

@@ -1,17 +1,17 @@
 //! Which peer a new member inherits its settings from, and how they are rewritten for the new host.
 
 use crate::base::url::{Url, Urls};
-use crate::cluster::member::MemberId;
-use crate::cluster::observation::{LiveMember, Observation};
-use crate::etcd_config::{SettingName, SettingSyntax, SettingValues, urls};
-use crate::evidence::hosts::{
+use crate::model::cluster::member::MemberId;
+use crate::model::cluster::observation::{LiveMember, Observation};
+use crate::model::etcd_config::{SettingName, SettingSyntax, SettingValues, urls};
+use crate::model::evidence::hosts::{
     HostFacts, HostIdentity, MemberSite, MemberSites, Supervisor, WalOwner,
 };
-use crate::evidence::secret_values;
+use crate::model::evidence::secret_values;
+use crate::model::topology::{MemberSpec, Topology, identity};
 use crate::plan::diff::pair::{as_member, fits};
 use crate::plan::start_settings::tls_defaults::MEMBER_MARKER;
 use crate::plan::start_settings::{HostRenaming, LISTENERS};
-use crate::topology::{MemberSpec, Topology, identity};
 
 /// The member whose settings an entry of the topology file inherits.
 #[derive(Clone, Debug)]

@@ -3,12 +3,12 @@
 //! A revert restarts only the members, so a host that has left the cluster keeps its overrides, and so does a member
 //! that the same plan removes. A member that is new on its host takes them from neither.
 
-use crate::etcd_config::{SettingName, SettingValues};
-use crate::evidence::databases::QUOTA;
-use crate::evidence::given_settings::settings_of;
-use crate::evidence::hosts::HostFacts;
-use crate::evidence::originals::is_placeholder;
-use crate::evidence::secret_values::WITHHELD;
+use crate::model::etcd_config::{SettingName, SettingValues};
+use crate::model::evidence::databases::QUOTA;
+use crate::model::evidence::given_settings::settings_of;
+use crate::model::evidence::hosts::HostFacts;
+use crate::model::evidence::originals::is_placeholder;
+use crate::model::evidence::secret_values::WITHHELD;
 use crate::plan::job::Job;
 
 /// Returns the original value of each override on a host that the job's entry does not set. Empty unless the job's

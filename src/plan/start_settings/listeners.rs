@@ -4,9 +4,9 @@
 use std::collections::BTreeSet;
 
 use crate::base::url::{Scheme, Url, Urls};
-use crate::cluster::member::Health;
-use crate::etcd_config::{SettingName, SettingValues, urls};
-use crate::evidence::hosts::{HostFacts, covers, has_other_scheme};
+use crate::model::cluster::member::Health;
+use crate::model::etcd_config::{SettingName, SettingValues, urls};
+use crate::model::evidence::hosts::{HostFacts, covers, has_other_scheme};
 use crate::plan::job::Job;
 
 /// Every setting that makes etcd listen.

@@ -2,12 +2,12 @@
 //! auto-compaction. Later members inherit these settings like any other.
 
 use crate::base::url::Urls;
-use crate::etcd_config::{MemberSettings, SettingName, SettingValues, urls};
-use crate::evidence::hosts::{HostFacts, Supervisor, variables};
+use crate::model::etcd_config::{MemberSettings, SettingName, SettingValues, urls};
+use crate::model::evidence::hosts::{HostFacts, Supervisor, variables};
+use crate::model::topology::{MemberSpec, TlsSide};
 use crate::plan::requirements::NewCluster;
 use crate::plan::start_settings::listeners::is_plain;
 use crate::plan::start_settings::tls_defaults::{self, MEMBER_MARKER};
-use crate::topology::{MemberSpec, TlsSide};
 
 pub(crate) const RETENTION: &str = "ETCD_AUTO_COMPACTION_RETENTION";
 const MODE: &str = "ETCD_AUTO_COMPACTION_MODE";

@@ -1,19 +1,19 @@
 //! Which settings each step of a plan sets, restores and removes.
 
-use crate::cluster::member::MemberId;
-use crate::etcd_config::{SettingName, SettingValues};
-use crate::evidence::closed_listeners::{ClosedListeners, lists_of};
-use crate::evidence::databases::QUOTA;
-use crate::evidence::given_settings::{
+use crate::model::cluster::member::MemberId;
+use crate::model::etcd_config::{SettingName, SettingValues};
+use crate::model::evidence::closed_listeners::{ClosedListeners, lists_of};
+use crate::model::evidence::databases::QUOTA;
+use crate::model::evidence::given_settings::{
     ChangedSetting, GivenSettings, settings_of, settings_to_record,
 };
-use crate::evidence::hosts::{HostFacts, MemberDrift};
-use crate::evidence::originals::ManagedSettings;
-use crate::evidence::secret_values::WITHHELD;
-use crate::evidence::settings_record::{SettingsBase, SettingsRecord, is_named};
+use crate::model::evidence::hosts::{HostFacts, MemberDrift};
+use crate::model::evidence::originals::ManagedSettings;
+use crate::model::evidence::secret_values::WITHHELD;
+use crate::model::evidence::settings_record::{SettingsBase, SettingsRecord, is_named};
+use crate::model::topology::{MemberSpec, identity};
 use crate::plan::start_settings::whole_lists;
 use crate::plan::{Plan, Step};
-use crate::topology::{MemberSpec, identity};
 
 impl Plan {
     /// Returns the recorded settings that the plan compares the file with, or `None` if it makes no such comparison.

@@ -5,17 +5,17 @@ use std::collections::BTreeSet;
 
 use crate::base::amount::Size;
 use crate::base::url::{Url, Urls};
-use crate::cluster::member::MemberId;
-use crate::etcd_config::{SettingName, urls};
-use crate::evidence::databases::{QUOTA, quota_setting};
-use crate::evidence::given_settings::settings_to_record;
-use crate::evidence::hosts::covers;
-use crate::evidence::originals::{HostSettings, WhyLeftAlone, is_placeholder};
-use crate::evidence::recorded_secrets::without_digest;
-use crate::evidence::secret_values::OTHER;
-use crate::evidence::settings_record::{GivenValue, SettingState, SettingsBase, is_named};
+use crate::model::cluster::member::MemberId;
+use crate::model::etcd_config::{SettingName, urls};
+use crate::model::evidence::databases::{QUOTA, quota_setting};
+use crate::model::evidence::given_settings::settings_to_record;
+use crate::model::evidence::hosts::covers;
+use crate::model::evidence::originals::{HostSettings, WhyLeftAlone, is_placeholder};
+use crate::model::evidence::recorded_secrets::without_digest;
+use crate::model::evidence::secret_values::OTHER;
+use crate::model::evidence::settings_record::{GivenValue, SettingState, SettingsBase, is_named};
+use crate::model::topology::{MemberSpec, SettingsPolicy, Topology, TopologyFile};
 use crate::plan::start_settings::whole_lists;
-use crate::topology::{MemberSpec, SettingsPolicy, Topology, TopologyFile};
 
 /// Whether the driver saves the original value of each setting that it overrides, so that it can be restored later.
 pub(crate) fn keeps_originals(topology: &Topology) -> bool {
@@ -272,8 +272,9 @@ mod tests {
             "apiVersion: etcdplan/v1\ncluster: {{name: t}}\ndriver: {{kind: ssh}}\n\
              members: [{{name: m1, peerURLs: ['http://10.0.0.1:2380'], clientURLs: ['{OWN}']}}]"
         );
-        let file =
-            TopologyFile::from(crate::topology::load("t.yaml", text.as_bytes()).unwrap().topology);
+        let file = TopologyFile::from(
+            crate::model::topology::load("t.yaml", text.as_bytes()).unwrap().topology,
+        );
         let key = SettingName::named(name);
         let host = HostSettings {
             current: [(key.clone(), current.to_owned())].into(),

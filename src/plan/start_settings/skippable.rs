@@ -3,10 +3,10 @@
 //! Without the hosts, a plan cannot know whether a member already has those settings. So it lists the restart, and
 //! allows the run to skip it. `apply/session/skipped_restarts.rs` asks the member's process.
 
-use crate::cluster::member::MemberId;
-use crate::cluster::op::Op;
-use crate::evidence::given_settings::{ChangedSetting, GivenSettings};
-use crate::evidence::secret_values::WITHHELD;
+use crate::model::cluster::member::MemberId;
+use crate::model::cluster::op::Op;
+use crate::model::evidence::given_settings::{ChangedSetting, GivenSettings};
+use crate::model::evidence::secret_values::WITHHELD;
 use crate::plan::Plan;
 use crate::plan::Step;
 

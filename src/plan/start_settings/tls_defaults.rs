@@ -2,9 +2,9 @@
 
 use crate::base::text::sha256;
 use crate::base::url::{Scheme, Url, Urls};
-use crate::etcd_config::{SettingName, SettingValues, urls};
-use crate::evidence::hosts::{Supervisor, variables};
-use crate::topology::{MemberSpec, TlsSide};
+use crate::model::etcd_config::{SettingName, SettingValues, urls};
+use crate::model::evidence::hosts::{Supervisor, variables};
+use crate::model::topology::{MemberSpec, TlsSide};
 
 /// The DNS name that marks a certificate as a member's. It is the same in every cluster, so that no rename can lock a
 /// peer out, and no host can have a name under `.invalid` (RFC 2606).

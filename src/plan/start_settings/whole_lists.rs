@@ -1,13 +1,13 @@
 //! An explicit list of listeners is the whole list: a new or edited one closes the other listeners.
 
 use crate::base::url::{Url, UrlSet, Urls};
-use crate::cluster::observation::LiveMember;
-use crate::etcd_config::{SettingName, SettingValues, urls};
-use crate::evidence::closed_listeners::{is_left_out, lists_of};
-use crate::evidence::settings_record::{SettingsBase, SettingsRecord};
+use crate::model::cluster::observation::LiveMember;
+use crate::model::etcd_config::{SettingName, SettingValues, urls};
+use crate::model::evidence::closed_listeners::{is_left_out, lists_of};
+use crate::model::evidence::settings_record::{SettingsBase, SettingsRecord};
+use crate::model::topology::MemberSpec;
 use crate::plan::Plan;
 use crate::plan::listening::Traffic;
-use crate::topology::MemberSpec;
 
 /// Whether these settings have a listener that the entry's list for `key` leaves out.
 pub(super) fn has_unlisted(entry: &MemberSpec, key: &SettingName, values: &SettingValues) -> bool {

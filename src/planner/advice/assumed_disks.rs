@@ -1,13 +1,13 @@
 //! Predicts from the host probes what `recover` would find on the disks. What they do not show is assumed to be intact.
 
-use crate::cluster::member::{Health, Name};
-use crate::cluster::observation::{LiveMember, Observation};
-use crate::cluster::survey::{Disk, DiskState, Flaw, ListedMember, Log};
-use crate::evidence::hosts::{DataState, HostFacts, MemberSites, WalOwner};
-use crate::evidence::remains::RecoveryEvidence;
-use crate::evidence::v2::StoredState;
+use crate::model::cluster::member::{Health, Name};
+use crate::model::cluster::observation::{LiveMember, Observation};
+use crate::model::cluster::survey::{Disk, DiskState, Flaw, ListedMember, Log};
+use crate::model::evidence::hosts::{DataState, HostFacts, MemberSites, WalOwner};
+use crate::model::evidence::remains::RecoveryEvidence;
+use crate::model::evidence::v2::StoredState;
+use crate::model::topology::Topology;
 use crate::plan::diff::pair::fits;
-use crate::topology::Topology;
 
 /// Builds the evidence that `recover` would probably gather. `live` lists the members even if none answers. `damaged`
 /// names the entries on whose data etcd is known not to start.

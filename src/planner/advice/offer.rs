@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use super::HintChecker;
 use crate::base::help::{HintCommand, HintFlag, HintMembers, HintSubcommand};
-use crate::cluster::member::Name;
-use crate::evidence::databases::LeastFree;
+use crate::model::cluster::member::Name;
+use crate::model::evidence::databases::LeastFree;
+use crate::model::topology::Topology;
 use crate::planner::request::{ChangeRequest, DriftMode, PlanRequest, PlanTask, UpkeepRequest};
-use crate::topology::Topology;
 
 pub(super) struct HintRequest {
     pub request: PlanRequest,

@@ -5,22 +5,22 @@ use std::collections::BTreeSet;
 use super::repeated_replace::has_failed;
 use super::{DraftFor, is_work};
 use crate::base::finding::{Code, Finding};
-use crate::cluster::action::Action;
-use crate::cluster::member::{Health, Name};
-use crate::cluster::model::ClusterModel;
-use crate::cluster::observation::{LiveMember, Observation};
-use crate::cluster::op::Op;
-use crate::evidence::intent::{Intent, Restarted};
-use crate::evidence::recording::Recording;
+use crate::model::cluster::action::Action;
+use crate::model::cluster::member::{Health, Name};
+use crate::model::cluster::model::ClusterModel;
+use crate::model::cluster::observation::{LiveMember, Observation};
+use crate::model::cluster::op::Op;
+use crate::model::evidence::recording::Recording;
+use crate::model::record::intent::{Intent, Restarted};
+use crate::model::topology::Topology;
 use crate::plan::diff::pair::fits;
 use crate::plan::{Plan, Step};
 use crate::planner::draft::PlanDraft;
 use crate::planner::inputs::BegunRestarts;
+use crate::planner::progress::Progress;
+use crate::planner::progress::interrupted_move::is_between_hosts;
+use crate::planner::progress::stale::health::matches_file;
 use crate::planner::request::ChangeRequest;
-use crate::progress::Progress;
-use crate::progress::interrupted_move::is_between_hosts;
-use crate::progress::stale::health::matches_file;
-use crate::topology::Topology;
 
 /// The plan of an unfinished apply, and how far it has come.
 pub(super) struct InterruptedPlan {

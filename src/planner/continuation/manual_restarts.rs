@@ -6,13 +6,13 @@
 use std::collections::BTreeSet;
 
 use super::{DraftFor, is_work};
-use crate::cluster::member::MemberId;
-use crate::evidence::intent::Intent;
-use crate::evidence::recording::Recording;
+use crate::model::cluster::member::MemberId;
+use crate::model::evidence::recording::Recording;
+use crate::model::record::intent::Intent;
+use crate::model::topology::Topology;
 use crate::planner::draft::PlanDraft;
+use crate::planner::progress::done::earlier_restarts::{PlainRestart, ProcessComparison};
 use crate::planner::request::{ChangeRequest, DriftMode};
-use crate::progress::done::earlier_restarts::{PlainRestart, ProcessComparison};
-use crate::topology::Topology;
 
 /// Compares the members' processes with the file. Hosts that were read only for the checks of `apply` do not count, so
 /// that `plan` and `apply` show the same steps.

@@ -2,14 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use crate::cluster::member::{Health, Name, Role};
-use crate::cluster::observation::{Disturbance, LiveMember, Observation};
-use crate::cluster::op::Op;
-use crate::evidence::intent::Intent;
-use crate::evidence::recording::Recording;
+use crate::model::cluster::member::{Health, Name, Role};
+use crate::model::cluster::observation::{Disturbance, LiveMember, Observation};
+use crate::model::cluster::op::Op;
+use crate::model::evidence::recording::Recording;
+use crate::model::record::intent::Intent;
+use crate::model::topology::{MemberSpec, Topology};
 use crate::plan::diff::pair::fits;
 use crate::planner::request::ChangeRequest;
-use crate::topology::{MemberSpec, Topology};
 
 /// Whether a new member has failed, and must itself be replaced.
 pub(super) fn has_failed(new: &LiveMember, now: &Observation) -> bool {

@@ -2,12 +2,12 @@
 
 use crate::base::finding::{Code, Finding};
 use crate::base::help::HintTask;
-use crate::cluster::observation::LiveMember;
-use crate::cluster::op::Op;
-use crate::evidence::intent::Intent;
-use crate::evidence::recording::Recording;
+use crate::model::cluster::observation::LiveMember;
+use crate::model::cluster::op::Op;
+use crate::model::evidence::recording::Recording;
+use crate::model::record::intent::Intent;
 use crate::plan::{Plan, Step};
-use crate::progress::done::earlier_restarts::{PlainRestart, ProcessComparison};
+use crate::planner::progress::done::earlier_restarts::{PlainRestart, ProcessComparison};
 
 /// Warns about work that the unfinished apply has left undone, if neither the members nor this plan show it.
 pub(super) fn work_left(

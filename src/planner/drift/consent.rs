@@ -12,19 +12,19 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::finding::{Code, Finding};
 use crate::base::text::listed;
-use crate::cluster::member::{MemberId, Name};
-use crate::cluster::observation::LiveMember;
-use crate::etcd_config::SettingName;
-use crate::evidence::recording::Recording;
-use crate::evidence::settings_record::SettingsBase;
+use crate::model::cluster::member::{MemberId, Name};
+use crate::model::cluster::observation::LiveMember;
+use crate::model::etcd_config::SettingName;
+use crate::model::evidence::recording::Recording;
+use crate::model::evidence::settings_record::SettingsBase;
+use crate::model::topology::uncompared_settings::{UncomparedSettings, UncomparedWith};
+use crate::model::topology::{MemberSpec, TopologyFile};
 use crate::plan::Plan;
 use crate::plan::diff::pair::kept;
 use crate::plan::diff::untouched;
 use crate::planner::drift::on_hosts::HostComparison;
 use crate::planner::inputs::Planner;
 use crate::planner::request::ChangeRequest;
-use crate::topology::uncompared_settings::{UncomparedSettings, UncomparedWith};
-use crate::topology::{MemberSpec, TopologyFile};
 
 type MembersBySetting<'a> = BTreeMap<SettingName, Vec<&'a Name>>;
 

@@ -8,17 +8,17 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::finding::{Code, Finding, Severity};
 use crate::base::help::{Hint, HintFlag, HintPremise, HintTask};
-use crate::cluster::member::{MemberId, Name};
-use crate::cluster::observation::{LiveMember, Observation};
-use crate::etcd_config::SettingName;
-use crate::evidence::closed_listeners::ClosedListeners;
-use crate::evidence::hosts::{HostFacts, MemberDrift, MemberSite, unchecked};
-use crate::evidence::intent::Intent;
-use crate::evidence::recording::Recording;
-use crate::evidence::settings_record::SettingsBase;
+use crate::model::cluster::member::{MemberId, Name};
+use crate::model::cluster::observation::{LiveMember, Observation};
+use crate::model::etcd_config::SettingName;
+use crate::model::evidence::closed_listeners::ClosedListeners;
+use crate::model::evidence::hosts::{HostFacts, MemberDrift, MemberSite, unchecked};
+use crate::model::evidence::recording::Recording;
+use crate::model::evidence::settings_record::SettingsBase;
+use crate::model::record::intent::Intent;
+use crate::model::topology::{MemberSpec, SettingsPolicy, Topology};
 use crate::plan::diff::untouched;
 use crate::planner::request::{ChangeRequest, DriftMode};
-use crate::topology::{MemberSpec, SettingsPolicy, Topology};
 
 const WITHOUT_HOSTS: &str = "to plan without reading the hosts: `--no-refresh`";
 

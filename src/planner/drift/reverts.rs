@@ -5,22 +5,22 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::finding::{Code, Finding};
 use crate::base::help::HintTask;
-use crate::cluster::member::MemberId;
-use crate::etcd_config::SettingName;
-use crate::evidence::closed_listeners::ClosedListeners;
-use crate::evidence::databases::{QUOTA, quota_setting};
-use crate::evidence::given_settings::settings_of;
-use crate::evidence::hosts::HostFacts;
-use crate::evidence::originals::{WhyLeftAlone, is_placeholder};
-use crate::evidence::recording::Recording;
-use crate::evidence::settings_record::SettingsBase;
+use crate::model::cluster::member::MemberId;
+use crate::model::etcd_config::SettingName;
+use crate::model::evidence::closed_listeners::ClosedListeners;
+use crate::model::evidence::databases::{QUOTA, quota_setting};
+use crate::model::evidence::given_settings::settings_of;
+use crate::model::evidence::hosts::HostFacts;
+use crate::model::evidence::originals::{WhyLeftAlone, is_placeholder};
+use crate::model::evidence::recording::Recording;
+use crate::model::evidence::settings_record::SettingsBase;
+use crate::model::topology::{MemberSpec, TopologyFile};
 use crate::plan::job::Job;
 use crate::plan::start_settings::resolution::{ProcessSettings, SettingsEvidence};
 use crate::plan::start_settings::{is_about_tls, keeps_originals};
 use crate::plan::{Plan, Step};
 use crate::planner::draft::PlanDraft;
 use crate::planner::drift::consent::may_revert;
-use crate::topology::{MemberSpec, TopologyFile};
 
 /// Decides how a recovery reverts the settings that the file has dropped. It relies on the hosts, because the record of
 /// settings is stored in the cluster that is down.

@@ -1,10 +1,10 @@
 //! Finds the restarts that a plan has only because the old values of settings are not on record. A run may skip them.
 
-use crate::cluster::member::{Health, Name};
-use crate::cluster::op::Op;
-use crate::evidence::given_settings::ChangedSetting;
-use crate::evidence::originals::HostSettings;
-use crate::evidence::recording::Recording;
+use crate::model::cluster::member::{Health, Name};
+use crate::model::cluster::op::Op;
+use crate::model::evidence::given_settings::ChangedSetting;
+use crate::model::evidence::originals::HostSettings;
+use crate::model::evidence::recording::Recording;
 use crate::plan::diff::ChangeKind;
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::start_settings::skippable::are_unrecorded;

@@ -8,12 +8,12 @@
 
 use std::borrow::Cow;
 
-use crate::cluster::member::{Health, Name, Role};
-use crate::cluster::observation::LiveMember;
-use crate::cluster::op::Op;
+use crate::model::cluster::member::{Health, Name, Role};
+use crate::model::cluster::observation::LiveMember;
+use crate::model::cluster::op::Op;
+use crate::model::topology::{MemberSpec, Topology};
 use crate::plan::diff::{Change, ChangeKind};
 use crate::plan::{Plan, Step};
-use crate::topology::{MemberSpec, Topology};
 
 /// The steps of one member. They run together, so no member is left with a half-finished change. Only the cleanup of a
 /// host that may be gone is postponed to the end.

@@ -14,13 +14,13 @@ use petgraph::visit::EdgeRef as _;
 use crate::base::finding::{Code, Finding};
 use crate::base::help::HintTask;
 use crate::base::url::Url;
-use crate::cluster::member::{Health, Name, Role};
-use crate::cluster::observation::LiveMember;
-use crate::cluster::op::Op;
+use crate::model::cluster::member::{Health, Name, Role};
+use crate::model::cluster::observation::LiveMember;
+use crate::model::cluster::op::Op;
+use crate::model::topology::Topology;
 use crate::plan::diff::{Change, ChangeKind};
 use crate::plan::{Dependency, Plan, Step};
 use crate::planner::order::steps_of_a_change::{Sequence, sequences};
-use crate::topology::Topology;
 
 /// The dependency graph. A node holds one member's steps, and an edge holds the reason why its source comes first.
 pub(crate) type Graph<'a> = DiGraph<Sequence<'a>, &'static str>;

@@ -10,10 +10,10 @@
 use std::collections::BTreeSet;
 
 use crate::base::finding::Code;
-use crate::cluster::member::Name;
-use crate::evidence::disks::HostStates;
-use crate::evidence::hosts::MemberSite;
-use crate::evidence::recording::Recording;
+use crate::model::cluster::member::Name;
+use crate::model::evidence::disks::HostStates;
+use crate::model::evidence::hosts::MemberSite;
+use crate::model::evidence::recording::Recording;
 use crate::plan::api_servers::{has_second_cluster, serves};
 use crate::planner::draft::PlanDraft;
 
@@ -67,9 +67,9 @@ pub(crate) fn require_starts(draft: &mut PlanDraft, recording: &Recording) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::member::{ClusterId, MemberId};
-    use crate::cluster::observation::Observation;
-    use crate::evidence::hosts::{ApiServer, HostFacts, MemberSites, RunningEtcd, WalOwner};
+    use crate::model::cluster::member::{ClusterId, MemberId};
+    use crate::model::cluster::observation::Observation;
+    use crate::model::evidence::hosts::{ApiServer, HostFacts, MemberSites, RunningEtcd, WalOwner};
     use crate::planner::make::make;
     use crate::planner::request::PlanRequest;
     use crate::shared::notation::Notation as _;

@@ -4,10 +4,11 @@
 
 use crate::base::finding::{Code, Finding};
 use crate::base::text::listed;
-use crate::cluster::member::{Health, first_member};
-use crate::cluster::observation::LiveMember;
-use crate::cluster::op::Op;
-use crate::evidence::recording::Evidence;
+use crate::model::cluster::member::{Health, first_member};
+use crate::model::cluster::observation::LiveMember;
+use crate::model::cluster::op::Op;
+use crate::model::evidence::recording::Evidence;
+use crate::model::topology::{MemberSpec, SettingsPolicy, Topology, TopologyFile};
 use crate::plan::Step;
 use crate::plan::diff::{Change, ChangeKind};
 use crate::plan::purpose::PlanPurpose;
@@ -15,7 +16,6 @@ use crate::plan::requirements::DefaultsScope;
 use crate::planner::draft::{PlanDraft, ProposedSteps};
 use crate::planner::order::outside_the_graph::one_by_one;
 use crate::planner::procedures::new_cluster_joins::joins;
-use crate::topology::{MemberSpec, SettingsPolicy, Topology, TopologyFile};
 
 /// Proposes the steps of a bootstrap: the first voter of the file starts alone, and the other members join it.
 pub(crate) fn propose(

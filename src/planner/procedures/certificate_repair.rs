@@ -2,15 +2,15 @@
 //! be kept out, so it needs no answer from the cluster.
 
 use crate::base::finding::{Code, Finding};
-use crate::evidence::hosts::{MemberSites, TlsWrite};
-use crate::evidence::recording::Recording;
-use crate::evidence::unread_keys::UnreadKeys;
-use crate::host_checks::{preflight, tls_files};
+use crate::model::evidence::hosts::{MemberSites, TlsWrite};
+use crate::model::evidence::recording::Recording;
+use crate::model::evidence::unread_keys::UnreadKeys;
+use crate::model::topology::TopologyFile;
 use crate::plan::Plan;
 use crate::plan::purpose::PlanPurpose;
 use crate::planner::cluster_identity;
 use crate::planner::draft::PlanDraft;
-use crate::topology::TopologyFile;
+use crate::planner::host_readiness::{preflight, tls_files};
 
 /// Returns `None` unless the `hosts` have a fault that the file's `tls` section can repair.
 pub(crate) fn plan(

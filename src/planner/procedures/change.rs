@@ -8,20 +8,20 @@ use std::mem;
 
 use crate::base::finding::{Code, Finding};
 use crate::base::help::Hint;
-use crate::cluster::member::Name;
-use crate::cluster::observation::Disturbance;
-use crate::cluster::op::Op;
-use crate::evidence::installs::InstallRecords;
-use crate::evidence::recording::Recording;
+use crate::model::cluster::member::Name;
+use crate::model::cluster::observation::Disturbance;
+use crate::model::cluster::op::Op;
+use crate::model::evidence::installs::InstallRecords;
+use crate::model::evidence::recording::Recording;
 use crate::plan::diff::{self, ChangeKind};
 use crate::plan::purpose::PlanPurpose;
+use crate::plan::step_safety::NamedEvidence;
 use crate::plan::{Step, assumed_health};
 use crate::planner::draft::{PlanDraft, ProposedSteps};
 use crate::planner::order::what_comes_first;
 use crate::planner::procedures::{divergence, reboots};
 use crate::planner::request::ChangeRequest;
 use crate::planner::{order, required_hooks};
-use crate::safety::NamedEvidence;
 
 /// The restarts that the state of the hosts makes necessary, and which members restart first.
 #[derive(Clone, Copy)]

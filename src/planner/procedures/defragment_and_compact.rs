@@ -5,22 +5,22 @@
 use std::collections::BTreeSet;
 
 use crate::base::finding::{Code, Finding};
-use crate::cluster::action::Action;
-use crate::cluster::member::{Health, Name, Role};
-use crate::cluster::observation::{Disturbance, LiveMember};
-use crate::cluster::op::{AlarmKind, Op};
-use crate::evidence::comparison::names;
-use crate::evidence::databases::{Database, Databases};
-use crate::evidence::intent::Intent;
-use crate::evidence::recording::Evidence;
+use crate::model::cluster::action::Action;
+use crate::model::cluster::member::{Health, Name, Role};
+use crate::model::cluster::observation::{Disturbance, LiveMember};
+use crate::model::cluster::op::{AlarmKind, Op};
+use crate::model::evidence::comparison::names;
+use crate::model::evidence::databases::{Database, Databases};
+use crate::model::evidence::recording::Evidence;
+use crate::model::record::intent::Intent;
 use crate::plan::diff::{Change, ChangeKind};
 use crate::plan::left_out::changes_left_out;
 use crate::plan::purpose::PlanPurpose;
+use crate::plan::step_safety::NamedEvidence;
 use crate::plan::{Dependency, Plan, Step};
 use crate::planner::draft::{PlanDraft, ProposedSteps};
 use crate::planner::order::what_comes_first;
 use crate::planner::request::UpkeepRequest;
-use crate::safety::NamedEvidence;
 
 /// Proposes the steps of `--defragment` or `--free-space`.
 pub(crate) fn propose(

@@ -5,18 +5,18 @@ use std::collections::BTreeMap;
 use crate::base::finding::{Code, Finding, permit};
 use crate::base::help::{Hint, HintFlag, HintTask};
 use crate::base::url::Urls;
-use crate::cluster::member::{ClusterId, Health, Name};
-use crate::cluster::observation::{LiveMember, Observation};
-use crate::cluster::op::Op;
-use crate::cluster::survey::{Disk, DiskState};
+use crate::model::cluster::member::{ClusterId, Health, Name};
+use crate::model::cluster::observation::{LiveMember, Observation};
+use crate::model::cluster::op::Op;
+use crate::model::cluster::survey::{Disk, DiskState};
+use crate::model::topology::{MemberSpec, MinCanLose, Topology};
 use crate::plan::diff::{Change, ChangeKind};
 use crate::plan::purpose::PlanPurpose;
+use crate::plan::step_safety::Limits;
 use crate::plan::{Plan, Step};
 use crate::planner::cluster_identity::{is_lookalike, is_this_cluster, unrelated_cluster};
 use crate::planner::draft::{PlanDraft, ProposedSteps};
 use crate::planner::order::outside_the_graph::one_by_one;
-use crate::safety::Limits;
-use crate::topology::{MemberSpec, MinCanLose, Topology};
 
 /// Proposes a stop for every member of the cluster. If no member has answered, the member list is taken from `disks`.
 pub(crate) fn propose(

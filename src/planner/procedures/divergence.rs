@@ -2,15 +2,15 @@
 
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag};
-use crate::cluster::member::{Health, Role};
-use crate::cluster::observation::{Disturbance, LiveMember};
-use crate::cluster::op::Op;
-use crate::evidence::comparison::{Comparison, names};
+use crate::model::cluster::member::{Health, Role};
+use crate::model::cluster::observation::{Disturbance, LiveMember};
+use crate::model::cluster::op::Op;
+use crate::model::evidence::comparison::{Comparison, names};
 use crate::plan::diff::{Change, Requests};
+use crate::plan::step_safety::DataTrust;
 use crate::plan::{Plan, Step};
 use crate::planner::draft::PlanDraft;
 use crate::planner::order::what_comes_first::Graph;
-use crate::safety::DataTrust;
 
 /// Records in the plan which members have different data, which are trusted, and what could not be compared.
 /// `trusted` is the argument of `--trust`.

@@ -1,8 +1,8 @@
 //! What a plan announces for a learner that does not join: one restart, and with `policy.onFailedJoin` its removal.
 
 use crate::base::finding::Code;
+use crate::model::topology::{OnFailedJoin, TopologyFile};
 use crate::planner::draft::PlanDraft;
-use crate::topology::{OnFailedJoin, TopologyFile};
 
 /// Records `policy.onFailedJoin: remove` as a requirement for `apply`. A plan in which no learner joins is left
 /// unchanged.

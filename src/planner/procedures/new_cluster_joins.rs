@@ -3,9 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::finding::Finding;
-use crate::cluster::member::{Health, MemberId, Role};
-use crate::cluster::observation::{LiveMember, Observation};
-use crate::evidence::installs::InstallRecords;
+use crate::model::cluster::member::{Health, MemberId, Role};
+use crate::model::cluster::observation::{LiveMember, Observation};
+use crate::model::evidence::installs::InstallRecords;
+use crate::model::topology::{MemberSpec, Topology};
 use crate::plan::Step;
 use crate::plan::diff::pair::as_member;
 use crate::plan::purpose::PlanPurpose;
@@ -13,7 +14,6 @@ use crate::planner::draft::PlanDraft;
 use crate::planner::procedures::change;
 use crate::planner::procedures::change::ImplicitRestarts;
 use crate::planner::request::ChangeRequest;
-use crate::topology::{MemberSpec, Topology};
 
 /// The steps of an ordinary change that grows a cluster whose only member is `first` until it matches the file.
 /// `behind` is the number of steps that precede them in the whole plan.

@@ -7,16 +7,16 @@ use std::collections::BTreeSet;
 
 use crate::base::finding::{Code, Finding, permit};
 use crate::base::help::{HintFlag, HintPremise, HintTask};
-use crate::cluster::member::Name;
-use crate::cluster::observation::{Disturbance, LiveMember};
-use crate::evidence::installs::InstallRecords;
-use crate::evidence::reboots::{HostRebootState, Reboots};
-use crate::evidence::recording::Recording;
-use crate::host_checks::preflight::reboots::shared_host;
+use crate::model::cluster::member::Name;
+use crate::model::cluster::observation::{Disturbance, LiveMember};
+use crate::model::evidence::installs::InstallRecords;
+use crate::model::evidence::recording::Recording;
+use crate::model::record::reboots::{HostRebootState, Reboots};
 use crate::plan::Plan;
 use crate::plan::diff::{Change, ChangeKind};
 use crate::plan::purpose::PlanPurpose;
 use crate::planner::draft::PlanDraft;
+use crate::planner::host_readiness::preflight::reboots::shared_host;
 use crate::planner::order::what_comes_first::Graph;
 
 /// Selects the hosts to reboot, skipping those that an unfinished apply has already rebooted. Fails if a reboot is

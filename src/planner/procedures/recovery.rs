@@ -27,17 +27,17 @@ mod warnings;
 use std::collections::BTreeSet;
 
 use crate::base::finding::{Finding, permit};
-use crate::cluster::action::Action;
-use crate::cluster::member::{MemberId, Name};
-use crate::cluster::op::Op;
-use crate::cluster::survey::second_cluster;
-use crate::evidence::remains::RecoveryEvidence;
+use crate::model::cluster::action::Action;
+use crate::model::cluster::member::{MemberId, Name};
+use crate::model::cluster::op::Op;
+use crate::model::cluster::survey::second_cluster;
+use crate::model::evidence::remains::RecoveryEvidence;
 use crate::plan::Step;
 use crate::plan::caveats::Caveat;
 use crate::plan::diff::{Change, ChangeKind};
-use crate::plan_checks::unasked_upgrade;
+use crate::plan::step_safety::Limits;
 use crate::planner::draft::{PlanDraft, ProposedSteps};
-use crate::safety::Limits;
+use crate::planner::likely_mistakes::unasked_upgrade;
 
 use blockers::{ALWAYS, a_quorum_lives, check, data_is_of_another_cluster};
 use roll_back::a_majority_is_out_of_reach;

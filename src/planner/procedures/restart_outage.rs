@@ -1,6 +1,6 @@
 //! `policy.allowOutage`: a cluster that is meant to have one or two voters may restart them, which stops its writes.
 
-use crate::cluster::op::Op;
+use crate::model::cluster::op::Op;
 use crate::plan::Plan;
 use crate::planner::inputs::Planner;
 

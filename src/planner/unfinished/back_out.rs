@@ -2,13 +2,13 @@
 
 use super::UnfinishedWork;
 use crate::base::help::{Hint, HintSubcommand};
-use crate::cluster::observation::{LiveMember, Observation};
-use crate::cluster::op::Op;
-use crate::evidence::hosts::MemberSite;
-use crate::evidence::intent::Intent;
+use crate::model::cluster::observation::{LiveMember, Observation};
+use crate::model::cluster::op::Op;
+use crate::model::evidence::hosts::MemberSite;
+use crate::model::record::intent::Intent;
+use crate::model::topology::{MemberSpec, TopologyFile};
 use crate::planner::way_back::reach::{BegunStarts, ChangeReach};
 use crate::planner::way_back::{StoppedChange, UndoTask, WayBack};
-use crate::topology::{MemberSpec, TopologyFile};
 
 impl UnfinishedWork {
     /// Returns the hints that undo the change, or an error that says why it cannot be undone. The list is empty if

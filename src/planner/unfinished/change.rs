@@ -5,17 +5,17 @@ use std::collections::BTreeSet;
 use super::{UnfinishedWork, is_down};
 use crate::base::finding::Finding;
 use crate::base::help::{Hint, HintCommand, HintFlag, HintMembers, HintSubcommand};
-use crate::cluster::member::Name;
-use crate::cluster::observation::Observation;
-use crate::cluster::op::Op;
-use crate::evidence::hosts::MemberSites;
-use crate::evidence::intent::Intent;
-use crate::evidence::recording::{Evidence, Recording};
+use crate::model::cluster::member::Name;
+use crate::model::cluster::observation::Observation;
+use crate::model::cluster::op::Op;
+use crate::model::evidence::hosts::MemberSites;
+use crate::model::evidence::recording::{Evidence, Recording};
+use crate::model::record::intent::Intent;
+use crate::model::topology::TopologyFile;
 use crate::plan::Plan;
 use crate::planner::advice::HintChecker;
+use crate::planner::progress::remaining::RemainingStep;
 use crate::planner::request::PlanRequest;
-use crate::progress::remaining::RemainingStep;
-use crate::topology::TopologyFile;
 
 impl UnfinishedWork {
     /// Adds the hint for continuing the unfinished change to `finding`.

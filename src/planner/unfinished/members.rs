@@ -1,11 +1,11 @@
 //! The member list that an unfinished apply leads to. No other remedy may lead to a different one.
 
 use crate::base::url::Urls;
-use crate::cluster::member::{MemberId, Name, Role};
-use crate::cluster::observation::LiveMember;
-use crate::cluster::op::Op;
-use crate::evidence::intent::Intent;
-use crate::topology::Topology;
+use crate::model::cluster::member::{MemberId, Name, Role};
+use crate::model::cluster::observation::LiveMember;
+use crate::model::cluster::op::Op;
+use crate::model::record::intent::Intent;
+use crate::model::topology::Topology;
 
 /// How an unfinished apply changes the member list, including the steps that are done.
 #[derive(Debug, Default)]

@@ -4,10 +4,10 @@ use super::UnfinishedWork;
 use super::change::names_flag;
 use crate::base::finding::Finding;
 use crate::base::help::{Hint, HintCommand, HintFlag, HintSubcommand};
-use crate::cluster::member::{ClusterId, Name, Role};
-use crate::cluster::op::Origin;
-use crate::evidence::hosts::{DataState, DatabaseHistory, MemberSite};
-use crate::evidence::restored_data::UnstartedRestore;
+use crate::model::cluster::member::{ClusterId, Name, Role};
+use crate::model::cluster::op::Origin;
+use crate::model::evidence::hosts::{DataState, DatabaseHistory, MemberSite};
+use crate::model::evidence::restored_data::UnstartedRestore;
 
 /// The stage of an unfinished restore. A restore that has only stopped members leaves no trace, so it has no stage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

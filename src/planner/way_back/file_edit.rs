@@ -1,7 +1,7 @@
 //! Which edit of the topology file undoes a plan. Only the plan shows that, so a run stores the answer in its intent.
 
-use crate::etcd_config::SettingName;
-use crate::evidence::intent::{FileUndo, Intent, SettingsUndo};
+use crate::model::etcd_config::SettingName;
+use crate::model::record::intent::{FileUndo, Intent, SettingsUndo};
 use crate::plan::start_settings::keeps_originals;
 use crate::plan::{Plan, Step};
 

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use crate::cluster::member::{MemberId, Name};
-use crate::cluster::model::is_same_process;
-use crate::cluster::observation::{LiveMember, Observation};
-use crate::evidence::intent::Intent;
-use crate::evidence::last_change::LastChange;
+use crate::model::cluster::member::{MemberId, Name};
+use crate::model::cluster::model::is_same_process;
+use crate::model::cluster::observation::{LiveMember, Observation};
+use crate::model::record::intent::Intent;
+use crate::model::record::last_change::LastChange;
 
 /// How far an unfinished change has affected each member.
 #[derive(Debug)]
@@ -106,12 +106,12 @@ fn extent(intent: &Intent, member: &LiveMember, starts: BegunStarts<'_>) -> Chan
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster::member::Health;
-    use crate::evidence::intent::Restarted;
+    use crate::model::cluster::member::Health;
+    use crate::model::record::intent::Restarted;
 
+    use crate::model::topology::Topology;
     use crate::shared::notation::Notation as _;
     use crate::shared::planning::{PlanOptions, build};
-    use crate::topology::Topology;
 
     #[test]
     fn only_an_answer_of_the_old_process_shows_that_a_member_was_not_restarted() {

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 
-use crate::cluster::observation::{LiveMember, Observation};
-use crate::evidence::discovered_route::DiscoveredRoute;
-use crate::evidence::hosts::{HostFacts, MemberSites};
-use crate::evidence::secret_values::{OTHER, WITHHELD};
+use crate::model::cluster::observation::{LiveMember, Observation};
+use crate::model::evidence::discovered_route::DiscoveredRoute;
+use crate::model::evidence::hosts::{HostFacts, MemberSites};
+use crate::model::evidence::secret_values::{OTHER, WITHHELD};
+use crate::model::topology::identity;
 use crate::report::adopt::settings::{HostEnv, HostEnvVariables};
-use crate::topology::identity;
 
 impl HostEnv {
     /// Returns the settings in effect on the hosts, other than the `recorded` ones. Adding them to the file changes no

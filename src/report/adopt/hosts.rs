@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use crate::cluster::observation::LiveMember;
-use crate::etcd_config::SettingName;
-use crate::evidence::discovered_route::DiscoveredRoute;
-use crate::evidence::hosts::{HostFacts, MemberSites, Supervisor, unchecked};
+use crate::model::cluster::observation::LiveMember;
+use crate::model::etcd_config::SettingName;
+use crate::model::evidence::discovered_route::DiscoveredRoute;
+use crate::model::evidence::hosts::{HostFacts, MemberSites, Supervisor, unchecked};
+use crate::model::topology::Ssh;
 use crate::report::adopt::{HostEnv, TopologyFileWriter, list, scalar};
-use crate::topology::Ssh;
 
 /// The ssh options with which `adopt` reached the hosts, and the facts that it collected there.
 #[derive(Clone, Copy, Debug)]

@@ -4,15 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::finding::{Code, Finding};
 use crate::base::url::{Url, Urls};
-use crate::cluster::member::{Health, MemberId};
-use crate::cluster::observation::{LiveMember, Observation};
-use crate::etcd_config::SettingName;
-use crate::evidence::databases::QUOTA;
-use crate::evidence::given_settings::GivenSettings;
-use crate::evidence::hosts::{HostFacts, MemberSites};
-use crate::evidence::originals::is_placeholder;
-use crate::evidence::secret_values::is_secret;
-use crate::topology::identity;
+use crate::model::cluster::member::{Health, MemberId};
+use crate::model::cluster::observation::{LiveMember, Observation};
+use crate::model::etcd_config::SettingName;
+use crate::model::evidence::databases::QUOTA;
+use crate::model::evidence::given_settings::GivenSettings;
+use crate::model::evidence::hosts::{HostFacts, MemberSites};
+use crate::model::evidence::originals::is_placeholder;
+use crate::model::evidence::secret_values::is_secret;
+use crate::model::topology::identity;
 
 pub(super) type HostEnvVariables = BTreeSet<(String, String)>;
 
@@ -157,8 +157,8 @@ pub(super) fn record_not_read() -> Finding {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::evidence::originals::HostOriginal;
-    use crate::host_checks::tests::fixture::Bed;
+    use crate::model::evidence::originals::HostOriginal;
+    use crate::planner::host_readiness::tests::fixture::Bed;
 
     #[test]
     fn an_unknown_value_is_copied_from_a_member_that_runs_with_it() {

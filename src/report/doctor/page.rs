@@ -10,7 +10,7 @@ use super::DoctorReport;
 use super::tables::{self, LatencyPercentiles, LatencyRow};
 use crate::base::amount::{Size, latency};
 use crate::base::finding::Severity;
-use crate::evidence::keyspace::{Keyspace, SpaceUsage};
+use crate::model::evidence::keyspace::{Keyspace, SpaceUsage};
 use crate::report::aligned::bare;
 use crate::report::html::{self, STYLE, inline, section};
 use crate::report::{Depth, counted};

@@ -7,10 +7,10 @@ use crate::base::amount::{Size, age, latency};
 use crate::base::finding::{Code, Finding, Severity};
 use crate::base::text::Text;
 use crate::diagnosis::{DiskOperation, links, read_limit, read_severity};
-use crate::evidence::examination::Examination;
-use crate::evidence::histogram::Histogram;
-use crate::evidence::keyspace::{Keyspace, NamedUsage, SpaceUsage};
-use crate::evidence::speed::Counter;
+use crate::model::evidence::examination::Examination;
+use crate::model::evidence::histogram::Histogram;
+use crate::model::evidence::keyspace::{Keyspace, NamedUsage, SpaceUsage};
+use crate::model::evidence::speed::Counter;
 use crate::report::{Cell, Column, Depth, Row, Section, Sign, code};
 
 /// The most prefixes to show without `-v`.

@@ -4,7 +4,7 @@ use crate::base::finding::{Code, Finding};
 use crate::base::help::markup::{HintMarkup, HintProgram, MarkupSpan};
 use crate::base::help::{Hint, StockHint};
 use crate::base::text::Text;
-use crate::etcd_config::SettingName;
+use crate::model::etcd_config::SettingName;
 use crate::report::evidence;
 
 /// The flags besides `--endpoints` that have an equivalent field in the topology file, each with that field.

@@ -1,8 +1,8 @@
 //! Names the kind of a plan's change for the table of clusters, such as "upgrade to 3.6.16".
 
 use crate::base::text::listed;
-use crate::cluster::op::Op;
-use crate::evidence::hosts::TlsContent;
+use crate::model::cluster::op::Op;
+use crate::model::evidence::hosts::TlsContent;
 use crate::plan::diff::{Change, ChangeKind};
 use crate::plan::outline::outline;
 use crate::plan::purpose::PlanPurpose;

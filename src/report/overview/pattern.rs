@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::finding::Finding;
 use crate::base::text::Text;
-use crate::cluster::op::Op;
+use crate::model::cluster::op::Op;
 use crate::plan::Plan;
 use crate::report::{Report, Row, Section, SectionKind, Sign, explanation, label};
 

@@ -4,8 +4,8 @@ use serde::Serialize;
 
 use crate::base::amount::{date, seconds};
 use crate::base::text::Text;
-use crate::cluster::member::{MemberId, Name};
-use crate::evidence::certificates::{CertificateRole, days_between};
+use crate::model::cluster::member::{MemberId, Name};
+use crate::model::evidence::certificates::{CertificateRole, days_between};
 use crate::report::{Cell, ClusterStatus, Row, Section, Sign, code};
 
 #[derive(Serialize)]

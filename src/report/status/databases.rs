@@ -1,7 +1,7 @@
 //! How full each member's database is.
 
-use crate::cluster::observation::LiveMember;
-use crate::evidence::databases::Databases;
+use crate::model::cluster::observation::LiveMember;
+use crate::model::evidence::databases::Databases;
 use crate::report::{Cell, Row, Section, Sign, code};
 
 /// Builds the table of database sizes, with a row for each of the given members that answered.

@@ -3,8 +3,8 @@
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag, HintMembers, HintSubcommand};
 use crate::base::text::listed;
-use crate::cluster::member::Health;
-use crate::cluster::observation::{LiveMember, Observation};
+use crate::model::cluster::member::Health;
+use crate::model::cluster::observation::{LiveMember, Observation};
 use crate::report::code;
 use crate::report::members::condition;
 

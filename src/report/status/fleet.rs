@@ -1,14 +1,14 @@
 //! The status of many clusters, with one line for each.
 
 use crate::base::finding::Finding;
-use crate::evidence::alarms::MemberAlarm;
+use crate::model::evidence::alarms::MemberAlarm;
+use crate::plan::step_safety::unfinished_apply;
 use crate::report::aligned::aligned;
 use crate::report::status::hosts::{self, HostStatus};
 use crate::report::text::paint;
 use crate::report::{
     Cell, ClusterStatus, Column, Depth, Row, Section, SectionKind, Sign, can_lose, code, counted,
 };
-use crate::safety::unfinished_apply;
 
 /// The status of one topology file's cluster, in a command with several files.
 #[derive(Debug)]

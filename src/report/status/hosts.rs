@@ -5,10 +5,10 @@ use serde::Serialize;
 use crate::base::amount::Size;
 use crate::base::finding::Finding;
 use crate::base::version::Version;
-use crate::cluster::member::MemberId;
-use crate::cluster::observation::Observation;
-use crate::evidence::certificates::WARNING_DAYS;
-use crate::evidence::hosts::{FileState, HostFacts, MemberSite, MemberSites, unchecked};
+use crate::model::cluster::member::MemberId;
+use crate::model::cluster::observation::Observation;
+use crate::model::evidence::certificates::WARNING_DAYS;
+use crate::model::evidence::hosts::{FileState, HostFacts, MemberSite, MemberSites, unchecked};
 use crate::report::{Cell, Report, Row, Section, SectionKind, Sign, code};
 
 const DAY: i64 = 24 * 60 * 60;

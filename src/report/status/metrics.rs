@@ -4,9 +4,9 @@ use strum::IntoEnumIterator as _;
 
 use crate::base::amount::seconds;
 use crate::base::version::Version;
-use crate::cluster::member::Role;
-use crate::cluster::observation::{Disturbance, LiveMember, Observation};
-use crate::evidence::alarms::MemberAlarm;
+use crate::model::cluster::member::Role;
+use crate::model::cluster::observation::{Disturbance, LiveMember, Observation};
+use crate::model::evidence::alarms::MemberAlarm;
 use crate::report::gauges::{Gauges, label};
 use crate::report::status::document::CoarseHealth;
 use crate::report::{ClusterStatus, FleetClusterStatus};

@@ -5,9 +5,9 @@ use std::process::Command;
 use crate::machines::Folder;
 
 const FUNCTIONS: &str = concat!(
-    include_str!("../../../src/drivers/shell/common/selinux_labels.sh"),
-    include_str!("../../../src/drivers/shell/common/systemd.sh"),
-    include_str!("../../../src/drivers/shell/discover/selinux.sh"),
+    include_str!("../../../src/live/drivers/shell/common/selinux_labels.sh"),
+    include_str!("../../../src/live/drivers/shell/common/systemd.sh"),
+    include_str!("../../../src/live/drivers/shell/discover/selinux.sh"),
 );
 
 /// A host on which etcd may start. The kernel's answers have the form of those of Linux 6.1.

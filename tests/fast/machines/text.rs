@@ -114,8 +114,8 @@ fn the_settings_of_a_unit_are_read_wherever_they_are() {
     let settings = "name: 'm2'\n# here\nlisten-peer-urls: http://m2:2380 # all\ndiscovery:\n\
                     peer-transport-security:\n  cert-file: peer.crt\nlog-level: debug\n";
     fs::write(&file, settings).unwrap();
-    let unit = include_str!("../../../src/drivers/shell/discover/unit_settings.sh");
-    let systemd = include_str!("../../../src/drivers/shell/common/systemd.sh");
+    let unit = include_str!("../../../src/live/drivers/shell/discover/unit_settings.sh");
+    let systemd = include_str!("../../../src/live/drivers/shell/common/systemd.sh");
     let told = [String::new(), format!("--config-file {file}")].map(|flags| {
         let script = format!(
             "set -eu
@@ -170,7 +170,7 @@ fn data_comes_from_another_host() {
 
 #[test]
 fn a_check_that_fails_without_a_word_does_not_pass() {
-    let script = include_str!("../../../src/drivers/shell/start/report_problems.sh");
+    let script = include_str!("../../../src/live/drivers/shell/start/report_problems.sh");
     let (said, _) =
         run("sh", &["-es"], &format!("{script}mute() {{ false; :; }}; report_problems true mute"));
     assert_eq!(said, "problem mute the check mute could not run\n");
@@ -178,7 +178,7 @@ fn a_check_that_fails_without_a_word_does_not_pass() {
 
 #[test]
 fn systemd_does_not_hide_why_etcd_has_exited() {
-    let script = include_str!("../../../src/drivers/shell/start/retry_and_report.sh");
+    let script = include_str!("../../../src/live/drivers/shell/start/retry_and_report.sh");
     let cause = "auth: invalid auth options\n\
                  etcd.service: Main process exited, code=exited, status=1/FAILURE\n";
     let rest = "etcd.service: Failed with result 'exit-code'.\nFailed to start etcd.service.\n\
@@ -190,7 +190,7 @@ fn systemd_does_not_hide_why_etcd_has_exited() {
 /// `0.0.0.0` is the default for a host name, and must not take the place of an address that the host has.
 #[test]
 fn a_script_keeps_the_address_that_etcd_listens_on() {
-    let functions = include_str!("../../../src/drivers/shell/start/write_settings_by_hand.sh");
+    let functions = include_str!("../../../src/live/drivers/shell/start/write_settings_by_hand.sh");
     let host = "MEMBER=m3; IS_NEW=yes; ip() { echo 'inet 10.0.0.3/24 inet 10.1.0.3/24 inet6 fd00::3/64'; }";
     let listeners = |present: &str| {
         let calls = format!("listen \"$(narrowed http://0.0.0.0:2379 '{present}')\" '{present}'");
@@ -207,7 +207,7 @@ fn a_script_keeps_the_address_that_etcd_listens_on() {
 
 #[test]
 fn a_script_closes_what_a_new_list_leaves_out_and_widens_nothing() {
-    let functions = include_str!("../../../src/drivers/shell/start/write_settings_by_hand.sh");
+    let functions = include_str!("../../../src/live/drivers/shell/start/write_settings_by_hand.sh");
     let missing = |variables: &str, wanted: &str, present: &str| {
         let host = format!(
             "MEMBER=m3 IS_NEW=no CLOSED= GUESSED= NEW_LISTS= {variables}=ETCD_LISTEN_CLIENT_URLS

@@ -15,8 +15,8 @@ fn stop_unit(states: &[UnitState], kills_early: &str) -> Output {
     fs::write(&file, states.concat()).unwrap();
 
     let script = concat!(
-        include_str!("../../../src/drivers/shell/common/systemd.sh"),
-        include_str!("../../../src/drivers/shell/stop/systemd_unit.sh"),
+        include_str!("../../../src/live/drivers/shell/common/systemd.sh"),
+        include_str!("../../../src/live/drivers/shell/stop/systemd_unit.sh"),
         r#"
 systemctl() {
   [ "$1" = show ] || return 0

@@ -1,4 +1,4 @@
-//! The simulated hosts, as a driver and the hooks work on them. The guards are those of `src/drivers/shell`.
+//! The simulated hosts, as a driver and the hooks work on them. The guards are those of `src/live/drivers/shell`.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;

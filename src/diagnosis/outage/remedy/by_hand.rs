@@ -3,8 +3,8 @@
 use super::HostFaultSlice;
 use crate::base::help::Hint;
 use crate::diagnosis::outage::{DiagnosedHost, MemberFault};
-use crate::evidence::hosts::EtcdStarter;
-use crate::host_checks::start_obstacles::{FailureCause, ways_to_find_data};
+use crate::model::evidence::hosts::EtcdStarter;
+use crate::planner::host_readiness::start_obstacles::{FailureCause, ways_to_find_data};
 
 /// Returns the hints for the manual work that the faults need, without duplicates. Each command names its host.
 pub(super) fn by_hand(faults: &HostFaultSlice<'_>) -> Vec<Hint> {

@@ -11,12 +11,12 @@ use crate::base::help::{
 };
 use crate::base::text::{Text, listed};
 use crate::base::url::Scheme;
-use crate::cluster::member::Name;
 use crate::diagnosis::outage::projected_cluster::ProjectedCluster;
 use crate::diagnosis::outage::{DiagnosedHost, MemberFault};
-use crate::evidence::certificates::AFTER_THE_CA;
-use crate::host_checks::start_obstacles::FailureCause;
-use crate::topology::DataPolicy;
+use crate::model::cluster::member::Name;
+use crate::model::evidence::certificates::AFTER_THE_CA;
+use crate::model::topology::DataPolicy;
+use crate::planner::host_readiness::start_obstacles::FailureCause;
 
 const BELOW: &str = "the last command below";
 

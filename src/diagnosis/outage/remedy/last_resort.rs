@@ -5,10 +5,10 @@ use super::{HostFaultSlice, QuorumRemedy, RemedyPlanner, can_come_back};
 use crate::base::finding::Finding;
 use crate::base::help::{Hint, HintCommand, HintFlag, HintPremise, HintSubcommand};
 use crate::base::text::listed;
-use crate::cluster::member::MemberId;
 use crate::diagnosis::outage::{DiagnosedHost, MemberFault};
-use crate::host_checks::start_obstacles::FailureCause;
+use crate::model::cluster::member::MemberId;
 use crate::plan::retirement::Retirement;
+use crate::planner::host_readiness::start_obstacles::FailureCause;
 
 type HostFault<'a> = (&'a DiagnosedHost<'a>, MemberFault);
 

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use crate::cluster::member::{Health, MemberId};
-use crate::cluster::observation::{Disturbance, LiveMember};
-use crate::cluster::op::{AlarmKind, Op};
+use crate::model::cluster::member::{Health, MemberId};
+use crate::model::cluster::observation::{Disturbance, LiveMember};
+use crate::model::cluster::op::{AlarmKind, Op};
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::{Plan, Step};
 use crate::planner::draft::ProposedSteps;

@@ -9,16 +9,16 @@ use petgraph::algo::has_path_connecting;
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{HintPremise, HintTask};
 use crate::base::version::Version;
-use crate::cluster::observation::{Disturbance, Observation};
-use crate::cluster::op::Op;
-use crate::evidence::installs::InstallRecords;
+use crate::model::cluster::observation::{Disturbance, Observation};
+use crate::model::cluster::op::Op;
+use crate::model::evidence::installs::InstallRecords;
 use crate::plan::diff::ChangeKind;
 use crate::plan::purpose::PlanPurpose;
+use crate::plan::step_safety::can_downgrade;
 use crate::plan::{Plan, Step};
 use crate::planner::order::outside_the_graph::{OrderingReasons, splice};
 use crate::planner::order::steps_of_a_change::Sequence;
 use crate::planner::order::what_comes_first::Graph;
-use crate::safety::can_downgrade;
 
 /// Returns the step that enables or cancels a downgrade, if the plan needs one. `may_enable` is `--downgrade`.
 pub(super) fn first_step(plan: &Plan, may_enable: bool) -> Option<Op> {

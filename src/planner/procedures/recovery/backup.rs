@@ -3,10 +3,10 @@
 
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{HintCommand, HintFlag, HintPremise};
-use crate::cluster::observation::LiveMember;
-use crate::cluster::survey::ListedMember;
-use crate::evidence::default_ids::{has_default_identity, is_described_by};
-use crate::evidence::remains::RecoveryEvidence;
+use crate::model::cluster::observation::LiveMember;
+use crate::model::cluster::survey::ListedMember;
+use crate::model::evidence::default_ids::{has_default_identity, is_described_by};
+use crate::model::evidence::remains::RecoveryEvidence;
 use crate::planner::procedures::recovery::roster::Roster;
 
 /// Refuses a backup that shares neither a member id nor a peer URL with the file, the live members or any disk.

@@ -5,11 +5,11 @@
 
 use crate::base::finding::{Code, Finding, permit};
 use crate::base::help::{Hint, HintFlag, HintPremise, HintSubcommand, HintTask};
-use crate::cluster::member::{ClusterId, Health, Name};
-use crate::cluster::observation::{Disturbance, LiveMember};
-use crate::cluster::quorum::Standing;
-use crate::cluster::survey::{Disk, DiskState, Flaw};
-use crate::evidence::remains::HalfDoneRestore;
+use crate::model::cluster::member::{ClusterId, Health, Name};
+use crate::model::cluster::observation::{Disturbance, LiveMember};
+use crate::model::cluster::quorum::Standing;
+use crate::model::cluster::survey::{Disk, DiskState, Flaw};
+use crate::model::evidence::remains::HalfDoneRestore;
 use crate::plan::retirement::Retirement;
 use crate::planner::procedures::recovery::restart;
 use crate::planner::procedures::recovery::roster::{Roster, RosterEntry, is_in_file};

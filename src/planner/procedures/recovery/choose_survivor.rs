@@ -7,11 +7,11 @@ use std::cmp::Reverse;
 
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag, HintPremise, HintTask};
-use crate::cluster::member::{Name, Role};
-use crate::cluster::op::Origin;
-use crate::cluster::survey::{Disk, Flaw};
+use crate::model::cluster::member::{Name, Role};
+use crate::model::cluster::op::Origin;
+use crate::model::cluster::survey::{Disk, Flaw};
+use crate::model::topology::MemberSpec;
 use crate::planner::procedures::recovery::roster::{Roster, RosterEntry};
-use crate::topology::MemberSpec;
 
 /// The first member of the new cluster, and where its data comes from.
 pub(super) struct Survivor<'r> {

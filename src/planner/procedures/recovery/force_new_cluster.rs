@@ -2,10 +2,10 @@
 
 use crate::base::finding::{Code, Finding};
 use crate::base::help::Hint;
-use crate::cluster::op::Op;
+use crate::model::cluster::op::Op;
+use crate::model::topology::MemberSpec;
 use crate::planner::procedures::recovery::FirstMemberRestore;
 use crate::planner::procedures::recovery::roster::{Roster, RosterEntry};
-use crate::topology::MemberSpec;
 
 /// Builds the step that makes `seed` the only member. Refuses if etcd could not continue with its data.
 pub(super) fn beginning(

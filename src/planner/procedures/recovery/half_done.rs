@@ -3,13 +3,13 @@
 
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintPremise};
-use crate::cluster::member::{Name, first_member};
-use crate::cluster::op::Origin;
-use crate::cluster::survey::DiskState;
-use crate::evidence::remains::{HalfDoneRestore, RecoveryEvidence};
-use crate::evidence::restored_data::RestoreMarker;
+use crate::model::cluster::member::{Name, first_member};
+use crate::model::cluster::op::Origin;
+use crate::model::cluster::survey::DiskState;
+use crate::model::evidence::remains::{HalfDoneRestore, RecoveryEvidence};
+use crate::model::evidence::restored_data::RestoreMarker;
+use crate::model::topology::Topology;
 use crate::plan::Step;
-use crate::topology::Topology;
 
 /// A restore that is planned again. It gets the same ids, so its `restore` step finds the data in place.
 #[derive(Clone, Copy)]

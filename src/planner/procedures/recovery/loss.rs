@@ -2,8 +2,8 @@
 
 use crate::base::amount::date;
 use crate::base::finding::{Code, Finding};
-use crate::cluster::survey::Disk;
-use crate::evidence::remains::{BackupFacts, RecoveryEvidence, Revisions};
+use crate::model::cluster::survey::Disk;
+use crate::model::evidence::remains::{BackupFacts, RecoveryEvidence, Revisions};
 
 /// The warning for a backup that replaces a serving cluster.
 pub(crate) fn of_roll_back(remains: &RecoveryEvidence) -> Finding {
@@ -80,8 +80,8 @@ fn lost_revisions(remains: &RecoveryEvidence) -> Option<u64> {
 mod tests {
     use super::*;
     use crate::base::amount::Size;
-    use crate::cluster::observation::Observation;
-    use crate::cluster::survey::Backup;
+    use crate::model::cluster::observation::Observation;
+    use crate::model::cluster::survey::Backup;
     use crate::shared::notation::Notation as _;
 
     #[test]

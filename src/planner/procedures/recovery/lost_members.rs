@@ -5,15 +5,15 @@
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintTask};
 use crate::base::url::Url;
-use crate::cluster::member::Name;
-use crate::cluster::observation::LiveMember;
-use crate::cluster::op::Op;
-use crate::cluster::survey::Survey;
-use crate::evidence::lost_members::{LostMemberTraces, OldHost, PeerPort, RemainingEtcd};
+use crate::model::cluster::member::Name;
+use crate::model::cluster::observation::LiveMember;
+use crate::model::cluster::op::Op;
+use crate::model::cluster::survey::Survey;
+use crate::model::evidence::lost_members::{LostMemberTraces, OldHost, PeerPort, RemainingEtcd};
+use crate::model::topology::Topology;
 use crate::plan::Plan;
 use crate::planner::draft::PlanDraft;
 use crate::planner::procedures::recovery::roster::Roster;
-use crate::topology::Topology;
 
 /// The members that a plan leaves out of its new cluster without having seen their disks.
 pub(crate) fn given_up(plan: &Plan) -> impl Iterator<Item = &LiveMember> {

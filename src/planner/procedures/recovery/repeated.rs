@@ -6,16 +6,16 @@
 
 use crate::base::finding::{Code, Finding, Severity};
 use crate::base::help::{Hint, HintCommand, HintFlag, HintPremise, HintSubcommand, HintTask};
-use crate::cluster::member::{MemberId, Role};
-use crate::cluster::observation::Observation;
-use crate::cluster::op::Op;
-use crate::cluster::survey::{DiskState, Survey};
-use crate::evidence::intent::{BegunRecovery, Intent};
-use crate::evidence::remains::RecoveryEvidence;
+use crate::model::cluster::member::{MemberId, Role};
+use crate::model::cluster::observation::Observation;
+use crate::model::cluster::op::Op;
+use crate::model::cluster::survey::{DiskState, Survey};
+use crate::model::evidence::remains::RecoveryEvidence;
+use crate::model::record::intent::{BegunRecovery, Intent};
+use crate::model::topology::{MemberSpec, TopologyFile};
 use crate::plan::Plan;
 use crate::plan::diff::{Change, ChangeKind};
 use crate::planner::procedures::recovery::restore::leave_out;
-use crate::topology::{MemberSpec, TopologyFile};
 
 /// A cluster that has a quorum, and so needs at most the members that its recovery has yet to add.
 pub(crate) struct RecoveredCluster {

@@ -9,10 +9,10 @@
 use std::cmp::Reverse;
 
 use crate::base::finding::Finding;
-use crate::cluster::member::Health;
-use crate::cluster::model::kept_apart;
-use crate::cluster::op::Op;
-use crate::cluster::survey::{Disk, DiskState};
+use crate::model::cluster::member::Health;
+use crate::model::cluster::model::kept_apart;
+use crate::model::cluster::op::Op;
+use crate::model::cluster::survey::{Disk, DiskState};
 use crate::plan::diff::ChangeKind;
 use crate::plan::purpose::PlanPurpose;
 use crate::planner::draft::{PlanDraft, ProposedSteps};

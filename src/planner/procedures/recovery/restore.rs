@@ -2,12 +2,13 @@
 
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{HintPremise, HintSubcommand};
-use crate::cluster::member::{ClusterId, Name, Role, first_member};
-use crate::cluster::observation::Observation;
-use crate::cluster::op::{Op, Origin};
-use crate::cluster::survey::DiskState;
-use crate::evidence::disks::HostStates;
-use crate::evidence::remains::{RecoveryEvidence, Revisions};
+use crate::model::cluster::member::{ClusterId, Name, Role, first_member};
+use crate::model::cluster::observation::Observation;
+use crate::model::cluster::op::{Op, Origin};
+use crate::model::cluster::survey::DiskState;
+use crate::model::evidence::disks::HostStates;
+use crate::model::evidence::remains::{RecoveryEvidence, Revisions};
+use crate::model::topology::{MemberSpec, MinCanLose, Topology};
 use crate::plan::caveats::Caveat;
 use crate::plan::diff::ChangeKind;
 use crate::plan::purpose::PlanPurpose;
@@ -23,7 +24,6 @@ use crate::planner::procedures::recovery::warnings::{data_was_put_aside, what_ma
 use crate::planner::procedures::recovery::{
     FirstMemberRestore, changes, force_new_cluster, loss, roll_back, step, stop, v2_keys,
 };
-use crate::topology::{MemberSpec, MinCanLose, Topology};
 
 /// Plans a new cluster: one member restores the remaining data, and the others join as new members. `serving` is the
 /// cluster that a roll-back replaces.
@@ -229,18 +229,18 @@ pub(super) fn leave_out(
 #[cfg(test)]
 mod tests {
     use crate::base::json;
-    use crate::cluster::member::ClusterId;
-    use crate::cluster::observation::Observation;
-    use crate::cluster::survey::{Backup, ListedMember, Survey};
-    use crate::evidence::disks::HostStates;
-    use crate::evidence::recording::Recording;
-    use crate::evidence::remains::RecoveryEvidence;
+    use crate::model::cluster::member::ClusterId;
+    use crate::model::cluster::observation::Observation;
+    use crate::model::cluster::survey::{Backup, ListedMember, Survey};
+    use crate::model::evidence::disks::HostStates;
+    use crate::model::evidence::recording::Recording;
+    use crate::model::evidence::remains::RecoveryEvidence;
+    use crate::model::topology::Topology;
     use crate::plan::Plan;
     use crate::planner::make::make;
     use crate::planner::request::PlanRequest;
     use crate::planner::request::PlanTask;
     use crate::shared::notation::Notation as _;
-    use crate::topology::Topology;
 
     #[test]
     fn a_backup_is_restored_where_units_are_enabled_and_no_data_is_left() {

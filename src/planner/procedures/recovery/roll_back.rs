@@ -1,9 +1,9 @@
 //! `recover --backup FILE --allow-outage`: a backup takes the place of a cluster that has a quorum.
 
 use crate::base::finding::{Code, Finding};
-use crate::cluster::member::Health;
-use crate::cluster::observation::{LiveMember, Observation};
-use crate::cluster::quorum::Standing;
+use crate::model::cluster::member::Health;
+use crate::model::cluster::observation::{LiveMember, Observation};
+use crate::model::cluster::quorum::Standing;
 use crate::planner::procedures::recovery::roster::{Roster, RosterEntry, serving};
 
 /// Returns the live cluster that a backup would replace, if it has a quorum and is the one that the file describes.

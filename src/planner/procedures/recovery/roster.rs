@@ -5,17 +5,17 @@ use std::collections::BTreeMap;
 use crate::base::finding::{Code, Finding};
 use crate::base::url::Urls;
 use crate::base::version::Version;
-use crate::cluster::member::{ClusterId, Health, MemberId, Name, Role, first_member};
-use crate::cluster::observation::{Disturbance, LiveMember, Observation};
-use crate::cluster::quorum::Standing;
-use crate::cluster::survey::{Disk, DiskState, ListedMember, Survey};
-use crate::evidence::disks::HostStates;
-use crate::evidence::remains::RecoveryEvidence;
+use crate::model::cluster::member::{ClusterId, Health, MemberId, Name, Role, first_member};
+use crate::model::cluster::observation::{Disturbance, LiveMember, Observation};
+use crate::model::cluster::quorum::Standing;
+use crate::model::cluster::survey::{Disk, DiskState, ListedMember, Survey};
+use crate::model::evidence::disks::HostStates;
+use crate::model::evidence::remains::RecoveryEvidence;
+use crate::model::topology::{MemberSpec, Topology};
 use crate::plan::diff::own_name;
 use crate::plan::diff::pair::{Pairing, fits, pair};
-use crate::plan_checks::unasked_upgrade::version_of_data;
-use crate::plan_checks::upgrade::cannot_open;
-use crate::topology::{MemberSpec, Topology};
+use crate::planner::likely_mistakes::unasked_upgrade::version_of_data;
+use crate::planner::likely_mistakes::upgrade::cannot_open;
 
 /// Every member that a recovery must account for, with the evidence about it.
 ///

@@ -1,13 +1,13 @@
 //! Keeps a recovery from mistaking an unconfigured etcd for a survivor of the lost cluster.
 
 use crate::base::finding::Finding;
-use crate::cluster::observation::LiveMember;
-use crate::cluster::survey::{Disk, DiskState};
-use crate::evidence::default_ids::{
+use crate::model::cluster::observation::LiveMember;
+use crate::model::cluster::survey::{Disk, DiskState};
+use crate::model::evidence::default_ids::{
     DEFAULT_IDS, clear_the_host, is_described_by, is_unconfigured, obstruction,
 };
-use crate::evidence::remains::RecoveryEvidence;
-use crate::topology::Topology;
+use crate::model::evidence::remains::RecoveryEvidence;
+use crate::model::topology::Topology;
 
 /// Returns a refusal for each host whose data belongs to an unconfigured etcd that the file does not describe.
 pub(crate) fn refusals(topology: &Topology, remains: &RecoveryEvidence) -> Vec<Finding> {

@@ -2,8 +2,8 @@
 
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag};
-use crate::cluster::member::Name;
-use crate::evidence::v2::{self, V2Keys};
+use crate::model::cluster::member::Name;
+use crate::model::evidence::v2::{self, V2Keys};
 use crate::planner::procedures::recovery::roster::Roster;
 use crate::planner::procedures::recovery::{choose_survivor, force_new_cluster};
 
@@ -45,14 +45,14 @@ fn survivor_in_place<'r>(roster: &'r Roster<'_>) -> Option<&'r Name> {
 
 #[cfg(test)]
 mod tests {
-    use crate::cluster::survey::{Backup, ListedMember};
-    use crate::evidence::recording::Recording;
-    use crate::evidence::v2::{V2Keys, V2KeysReport};
+    use crate::model::cluster::survey::{Backup, ListedMember};
+    use crate::model::evidence::recording::Recording;
+    use crate::model::evidence::v2::{V2Keys, V2KeysReport};
+    use crate::model::topology::Topology;
     use crate::planner::make::make;
     use crate::planner::request::PlanRequest;
     use crate::planner::request::PlanTask;
     use crate::shared::notation::Notation as _;
-    use crate::topology::Topology;
 
     /// What is left after m2 and m3 were lost.
     fn left(keys: V2Keys) -> Recording {

@@ -4,12 +4,12 @@ use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag, HintPremise, HintSubcommand, HintTask};
 use crate::base::text::listed;
 use crate::base::version::Version;
-use crate::cluster::quorum::Standing;
-use crate::cluster::survey::{Backup, DiskState, Flaw};
-use crate::evidence::remains::RecoveryEvidence;
+use crate::model::cluster::quorum::Standing;
+use crate::model::cluster::survey::{Backup, DiskState, Flaw};
+use crate::model::evidence::remains::RecoveryEvidence;
+use crate::model::topology::Topology;
 use crate::planner::procedures::recovery::loss;
 use crate::planner::procedures::recovery::roster::{Roster, RosterEntry};
-use crate::topology::Topology;
 
 /// Warns of the writes that a recovery may lose. Every acknowledged write is in the logs of a quorum, so with fewer
 /// logs some may be missing.

@@ -1,4 +1,4 @@
-//! What an observation shows. `src/etcd/interpret.rs` has the rules for real answers.
+//! What an observation shows. `src/live/etcd/interpret.rs` has the rules for real answers.
 
 use crate::story::release;
 use crate::world::client::{Answer, EPOCH, no_answer};

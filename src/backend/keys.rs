@@ -1,6 +1,0 @@
-//! The records that etcdplan keeps in the cluster, under `etcdplan/`. For the lock, see `etcd/lock.rs`.
-
-pub(crate) mod deferred;
-pub(crate) mod installs;
-pub(crate) mod last_apply;
-pub(crate) mod out_of_service;

@@ -1,0 +1,43 @@
+//! Reboots a host over ssh.
+
+use crate::base::finding::Finding;
+use crate::live::drivers::script::{Script, ScriptInputs};
+use crate::live::drivers::ssh::{SshDriver, probe};
+use crate::model::cluster::observation::Observation;
+use crate::model::evidence::hosts::MemberSites;
+use crate::model::evidence::hosts::ProbeScope;
+use crate::model::record::reboots::BootId;
+use crate::plan::job::Job;
+
+impl SshDriver {
+    /// Probes all hosts again, without cached answers, because a hook may have changed any of them.
+    pub(in crate::live::drivers) async fn fresh_facts(&self, live: &Observation) -> MemberSites {
+        self.client.recent.forget();
+        probe::gather(
+            &self.client,
+            &self.topology,
+            live,
+            probe::ProbeDepth::Run,
+            &ProbeScope::Whole,
+        )
+        .await
+        .hosts
+    }
+
+    pub(in crate::live::drivers) async fn boot_id(&self, host: &str) -> Result<BootId, Finding> {
+        probe::boot_id(&self.client, host).await
+    }
+
+    /// Reboots a job's host. Does nothing if the host has already rebooted since it had the id `boot`.
+    pub(in crate::live::drivers) async fn reboot(
+        &self,
+        job: &Job,
+        boot: Option<&BootId>,
+    ) -> Result<(), Finding> {
+        let host = ScriptInputs {
+            boot: boot.cloned(),
+            ..ScriptInputs::probed(job, &self.probe(job).await?.facts)
+        };
+        self.client.run(&Script::reboot_over_ssh(job, &host), &mut drop).await
+    }
+}

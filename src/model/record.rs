@@ -1,0 +1,6 @@
+//! What an apply records in the cluster, in the key `etcdplan/last-apply`.
+
+pub(crate) mod intent;
+pub(crate) mod last_change;
+pub(crate) mod reboots;
+pub(crate) mod reviewed_scope;

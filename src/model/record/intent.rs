@@ -1,0 +1,278 @@
+//! What an apply set out to do. It is written to the cluster before the first action.
+//!
+//! During an apply, the member list alone is misleading: a member that was stopped for a move looks dead, a removed
+//! member is gone although its host is not cleaned up, and a new member has the name given to `--replace`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::base::json;
+use crate::model::cluster::action::Action;
+use crate::model::cluster::member::{ClusterId, MemberId, Name};
+use crate::model::cluster::observation::{LiveMember, Observation};
+use crate::model::cluster::op::{Op, Origin};
+use crate::model::evidence::comparison::Divergence;
+use crate::model::evidence::given_settings::GivenSettings;
+use crate::model::evidence::key_deletion::KeyDeletion;
+use crate::model::evidence::recorded_secrets::read_redacted;
+use crate::model::evidence::settings_record::RecordedOriginals;
+use crate::model::record::reboots::Reboots;
+use crate::model::record::reviewed_scope::ReviewedScope;
+use crate::model::topology::Topology;
+
+/// The key that records the last apply. Every observation reads it.
+pub const LAST_APPLY_KEY: &str = "etcdplan/last-apply";
+
+/// The progress of a plan's restarts.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+pub struct Restarted {
+    /// The members that were restarted, each with the start time of the new process if it reports one.
+    pub(crate) done: BTreeMap<MemberId, Option<u64>>,
+    /// The members whose restart was asked for and not seen yet, each with the start time of the old process.
+    pub(crate) asked: BTreeMap<MemberId, u64>,
+    /// The members that crashed or rejected writes after their start, and that no run has restarted since.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) failed: BTreeSet<MemberId>,
+    /// The members that were not restarted, because they already ran with the file's settings.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) skipped: BTreeSet<MemberId>,
+}
+
+/// The inputs and progress of an unfinished apply. Its steps are planned again from the operator's own file, and only
+/// compared with these, so whoever can write to the cluster cannot add a step.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Intent {
+    /// The cluster when the plan was made.
+    pub(crate) base: Observation,
+    /// The difference between the members' data when the plan was made, if any.
+    pub(crate) divergence: Option<Divergence>,
+    /// A digest of the topology. The topology itself may hold secrets.
+    pub(crate) topology_digest: String,
+    /// A digest of the slow digests of the topology's secret settings. Absent if it has none, and before 0.8.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) secrets_digest: Option<String>,
+    /// The plan's steps.
+    pub(crate) steps: Vec<Action>,
+    /// The progress of the plan's restarts.
+    pub(crate) restarted: Restarted,
+    /// The members with a restart that no run has begun. For any other, a killed run may have sent the restart.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) not_started: BTreeSet<MemberId>,
+    /// The members that need their restart only if they lack the file's settings.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) skippable_restarts: BTreeSet<Name>,
+    /// The members whose hash has matched another member's, so that their data may be wiped.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) hashed: BTreeSet<MemberId>,
+    /// The members that have written a raft snapshot for this upgrade, each with the start time of its process.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) snapshotted: BTreeMap<MemberId, u64>,
+    /// The members that have converted their data for the enabled downgrade.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) converted: BTreeSet<MemberId>,
+    /// The recorded settings when the plan was made.
+    #[serde(default, skip_serializing_if = "json::is_default")]
+    #[serde(deserialize_with = "read_redacted")]
+    pub(crate) settings: GivenSettings,
+    /// The values that `settings` had before the topology file named them.
+    #[serde(default, skip_serializing_if = "json::is_default")]
+    #[serde(deserialize_with = "read_redacted")]
+    pub(crate) originals: RecordedOriginals,
+    /// The listen URLs that the plan writes. They are added to the cluster's record of settings only after a start has
+    /// succeeded.
+    #[serde(default, skip_serializing_if = "json::is_default")]
+    pub(crate) listeners: GivenSettings,
+    /// The members whose recorded settings the plan changes.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) with_new_settings: BTreeSet<MemberId>,
+    /// Whether the plan's starts write `host.env` without a record, so that nothing shows which members have those
+    /// settings.
+    #[serde(default, skip_serializing_if = "json::is_default")]
+    pub(crate) writes_unrecorded_settings: bool,
+    /// The ids of the members that do not have their name from the topology file yet, by that name. The steps already
+    /// use it.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) new_names: BTreeMap<Name, MemberId>,
+    /// The changes that this apply finishes: its own, and those of the interrupted applies that it continues.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) scopes: Vec<ReviewedScope>,
+    /// With `--reboot`: the state of each host's reboot.
+    #[serde(default, skip_serializing_if = "json::is_default")]
+    pub(crate) reboots: Reboots,
+    /// The names given to `--replace`. They cannot be derived from the steps, since a name may have had no member to
+    /// replace.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) replace: BTreeSet<Name>,
+    /// The hosts whose API server this apply has seen ready.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) ready_api_servers: BTreeSet<String>,
+    /// What it takes to undo the change in the topology file. Absent unless the plan is a change.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) undo: Option<FileUndo>,
+    /// The interrupted recovery that this apply continues.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) continued_recovery: Option<BegunRecovery>,
+    /// The keys to delete after the last step. A later plan shows them, and each host is checked before it loses any.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) delete_keys: Vec<KeyDeletion>,
+}
+
+/// What a recovery has left behind, and what it has restored.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct BegunRecovery {
+    /// The id of the cluster that had lost its quorum.
+    pub old_cluster: ClusterId,
+    /// Its members.
+    pub old_members: Vec<LiveMember>,
+    /// The SHA-256 digest of the backup, if one was restored.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup: Option<String>,
+}
+
+/// What a change has edited in the topology file, besides the version.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct FileUndo {
+    /// The edit that gives the members their old settings back.
+    pub settings: SettingsUndo,
+    /// Whether the entries in `members` have changed.
+    pub changes_members: bool,
+    /// Whether the starts write a container image, so that a different version needs no installation.
+    pub writes_image: bool,
+}
+
+/// The edit of the topology file that gives the members their old settings back.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub(crate) enum SettingsUndo {
+    /// No setting changes.
+    Nothing,
+    /// The previous file restores them.
+    Revert,
+    /// No record has the old values, so the file must name them, and the members need `--restart`.
+    NameOldValues,
+    /// The change only corrects drift, so no earlier file has the old values.
+    NameDriftedValues,
+}
+
+/// Whether the steps are pure maintenance, which changes neither a member nor the cluster version. False if there are
+/// no steps.
+pub(crate) fn is_upkeep<'a>(steps: impl IntoIterator<Item = &'a Action>) -> bool {
+    let mut steps = steps.into_iter().peekable();
+    steps.peek().is_some()
+        && steps.all(|step| step.op().is_upkeep() && !step.op().controls_downgrade())
+}
+
+impl Intent {
+    /// The recovery that this apply performs or continues.
+    pub(crate) fn recovery(&self) -> Option<BegunRecovery> {
+        let Some(restore) = self.steps.iter().map(Action::op).find(|op| op.replaces_cluster())
+        else {
+            return self.continued_recovery.clone();
+        };
+        Some(BegunRecovery {
+            old_cluster: self.base.cluster_id,
+            old_members: self.base.members.clone(),
+            backup: match restore {
+                Op::Restore { from: Origin::Backup { sha256, .. }, .. } => Some(sha256.clone()),
+                _ => None,
+            },
+        })
+    }
+
+    pub(crate) fn is_upkeep(&self) -> bool {
+        is_upkeep(&self.steps)
+    }
+
+    /// Returns the members that the plan's steps restart.
+    pub(crate) fn restarts(&self) -> BTreeSet<Name> {
+        let restarts = self.steps.iter().filter(|step| step.op().restarts());
+        restarts.map(|step| step.member.clone()).collect()
+    }
+
+    /// The members that a later plan must restart, even if they run with its settings. A different file
+    /// withdraws the restarts that only wrote this file's settings.
+    pub(crate) fn required_restarts(&self, later: &Self) -> BTreeSet<Name> {
+        let is_withdrawn = |name: &Name| {
+            let mut own = self.steps.iter().filter(|step| step.member == *name);
+            !self.has_same_file(later)
+                && own.all(|step| matches!(step.op(), Op::Restart { .. } | Op::MoveLeader { .. }))
+                && self.old_member(name).is_some_and(|it| self.with_new_settings.contains(&it.id))
+        };
+        let mut required = &self.restarts() - &self.skippable_restarts;
+        required.retain(|name| !is_withdrawn(name));
+        required
+    }
+
+    /// The member that the steps call by this name, as it was when the plan was made.
+    pub(crate) fn old_member(&self, name: &Name) -> Option<&LiveMember> {
+        if let Some(id) = self.new_names.get(name) {
+            return self.base.member(*id);
+        }
+        let mut members = self.base.members.iter();
+        members.find(|old| old.name.as_ref() == Some(name) || old.id.to_string() == **name)
+    }
+
+    /// Whether the apply has requested or completed a restart of this member, or a reboot of its host.
+    pub(crate) fn has_restarted(&self, member: MemberId) -> bool {
+        self.restarted.done.contains_key(&member)
+            || self.restarted.asked.contains_key(&member)
+            || self.reboots.has_begun(member)
+    }
+
+    /// Returns the reviewed changes of this unfinished apply that a new plan merely continues. `rest` is the new plan's
+    /// scope.
+    pub(crate) fn continued_by(
+        &self,
+        rest: &ReviewedScope,
+    ) -> impl Iterator<Item = &ReviewedScope> {
+        self.scopes.iter().filter(move |begun| {
+            // etcdplan 0.2 has the old values only in the intent.
+            let old_values =
+                if begun.old_values.0.is_empty() { &self.settings } else { &begun.old_values };
+            ReviewedScope { old_values: old_values.clone(), ..(*begun).clone() }.covers(rest)
+        })
+    }
+
+    /// Whether both intents have the same steps, and agree on whether to reboot.
+    ///
+    /// A rename of data equals a wipe here: earlier releases wipe some data that this one renames, and their applies
+    /// must still be continued. The target of a leadership transfer is ignored, because it may have failed since.
+    pub(crate) fn has_same_steps(&self, other: &Self) -> bool {
+        let essence = |step: &Action| match step.op() {
+            Op::PutAside { at, .. } => Op::Wipe { at: at.clone() }.on(&step.member),
+            Op::MoveLeader { .. } => Op::MoveLeader { to: step.member.clone() }.on(&step.member),
+            _ => step.clone(),
+        };
+
+        self.reboots.0.is_empty() == other.reboots.0.is_empty()
+            && self.steps.iter().map(essence).eq(other.steps.iter().map(essence))
+    }
+
+    /// Whether both intents have the same members, steps and topology.
+    pub(crate) fn is_same_change(&self, other: &Self) -> bool {
+        self.base.members == other.base.members
+            && self.has_same_steps(other)
+            && self.has_same_file(other)
+    }
+
+    /// Whether the apply was planned from this topology, with the same secrets.
+    pub(crate) fn is_for(&self, topology: &Topology) -> bool {
+        self.topology_digest == topology.digest()
+            && self.may_have_secrets(topology.secrets_digest().as_ref())
+    }
+
+    /// Whether both applies were planned from the same topology, with the same secrets.
+    pub(crate) fn has_same_file(&self, other: &Self) -> bool {
+        self.topology_digest == other.topology_digest
+            && self.may_have_secrets(other.secrets_digest.as_ref())
+    }
+
+    fn may_have_secrets(&self, digest: Option<&String>) -> bool {
+        self.secrets_digest.as_ref().zip(digest).is_none_or(|(own, other)| own == other)
+    }
+}

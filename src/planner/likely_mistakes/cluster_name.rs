@@ -1,0 +1,224 @@
+//! Compares `cluster.name` with the name that the last apply recorded in the cluster.
+//!
+//! A file that is copied for another cluster gets a new name and new members, but may keep the old endpoints, and even
+//! the old id. Its plan would move the old cluster onto the new hosts. Only the name tells the two files apart, so:
+//!
+//! | recorded name | a plan that keeps a member | a plan that keeps none |
+//! |---|---|---|
+//! | the file's | runs | runs |
+//! | a different one | is refused if it has any effect | is refused |
+//! | `adopt`'s placeholder | runs if it keeps most members | is refused |
+//! | none | runs, and records the name | is refused, or needs a person if the name cannot be recorded now |
+
+use std::collections::BTreeSet;
+
+use crate::base::finding::{Code, Finding};
+use crate::base::help::{Hint, HintPremise, HintTask};
+use crate::base::text::Text;
+use crate::model::cluster::member::{Health, Name};
+use crate::model::cluster::observation::{LiveMember, Observation};
+use crate::model::cluster::op::Op;
+use crate::model::evidence::settings_record::SettingsRecord;
+use crate::model::evidence::unread_keys::UnreadKeys;
+use crate::model::topology::{DataPolicy, MemberSpec, PLACEHOLDER_NAME};
+use crate::plan::Plan;
+use crate::plan::purpose::PlanPurpose;
+use crate::plan::step_safety::troubles;
+
+/// The name in the cluster's record, if it has one, or why that record could not be read.
+pub(crate) type RecordedName<'a> = Result<Option<&'a str>, &'a UnreadKeys>;
+
+impl Plan {
+    /// Whether the recorded name decides if this plan may run. Files and hooks count like steps.
+    pub(crate) fn depends_on_name(&self) -> bool {
+        match self.purpose() {
+            PlanPurpose::Change | PlanPurpose::Upkeep | PlanPurpose::Destroy => self.needs_run(),
+            // Expired certificates may keep every member from answering.
+            PlanPurpose::Renewal => !self.base.members.is_empty(),
+            // These have their own rules.
+            PlanPurpose::Bootstrap | PlanPurpose::Recovery | PlanPurpose::RollBack => false,
+        }
+    }
+
+    /// Judges this plan by the cluster's `recorded` name. Returns a warning if a person must confirm the plan.
+    ///
+    /// `now` is the cluster as it is now. If this plan continues an apply, it may have the file's members already.
+    pub(crate) fn check_name(
+        &self,
+        now: &Observation,
+        recorded: RecordedName<'_>,
+    ) -> Result<Option<Finding>, Finding> {
+        if !self.depends_on_name() {
+            return Ok(None);
+        }
+        if let Ok(Some(name)) = recorded {
+            return match self.other_name(Some(name)) {
+                Some(PLACEHOLDER_NAME) if self.has_most_members_of(now) => Ok(None),
+                Some(other) => Err(self.change_under_other_name(other)),
+                None => Ok(None),
+            };
+        }
+        if self.keeps_one_of(now) {
+            return Ok(None);
+        }
+
+        let members = now.members.iter().map(located);
+        if let Some(why) = self.why_name_cannot_be_recorded(now, recorded) {
+            let warning = Code::NameCannotBeRecorded
+                .warning("this plan keeps no member, and no recorded name shows that the file is for this cluster")
+                .details(members)
+                .detail(format!("the name cannot be recorded now: {}", why.as_str()))
+                .help(HintPremise::Mistake.say("if this file is a copy, correct its endpoints and `cluster.id`"));
+            return Ok(Some(warning));
+        }
+
+        Err(Code::NameNotRecorded
+            .refusal("this plan keeps no member, and the cluster has not recorded its name yet")
+            .details(members)
+            .help(HintPremise::Mistake.say("if this file is a copy, correct its endpoints and `cluster.id`"))
+            .help(HintPremise::Confirmed.say("if these are the members to change, first apply the file as it was before your edit, which records the name").asks(HintTask::RecordName).asks(HintTask::Apply)))
+    }
+
+    /// Whether the file has a peer URL of a member of `live` that no step removes.
+    pub(crate) fn keeps_one_of(&self, live: &Observation) -> bool {
+        let is_removed = |member: &LiveMember| {
+            let mut steps = self.steps.iter().filter(|step| step.member_id == Some(member.id));
+            steps.any(|step| matches!(step.op(), Op::Remove))
+        };
+        live.members
+            .iter()
+            .filter(|member| !is_removed(member))
+            .any(|member| self.topology.members.iter().any(|entry| stays(member, entry)))
+    }
+
+    /// Whether the file has more than half of the members of `live`, which no copy for another cluster has.
+    fn has_most_members_of(&self, live: &Observation) -> bool {
+        let has_entry = |it: &&LiveMember| self.topology.members.iter().any(|own| stays(it, own));
+        2 * live.members.iter().filter(has_entry).count() > live.members.len()
+    }
+
+    /// Whether a member stays at one of its peer URLs, and is not among the `replaced`. A member with the same name at
+    /// another address does not count, because a copied file often keeps the members' names.
+    pub(crate) fn keeps_a_member(&self, replaced: &BTreeSet<Name>) -> bool {
+        let mut entries = self.topology.members.iter().filter(|it| !replaced.contains(&it.name));
+        entries.any(|entry| self.base.members.iter().any(|member| stays(member, entry)))
+    }
+
+    /// Returns the `recorded` name if it differs from the file's.
+    pub(crate) fn other_name<'n>(&self, recorded: Option<&'n str>) -> Option<&'n str> {
+        recorded.filter(|name| *name != self.topology.cluster.name)
+    }
+
+    /// Refuses this plan, which keeps no member, if the cluster has `recorded` a different name.
+    pub(crate) fn require_same_name(&self, recorded: Option<&str>) -> Result<(), Finding> {
+        let Some(recorded) = self.other_name(recorded) else { return Ok(()) };
+        let wanted = &self.topology.cluster.name;
+        let reason = if self.keeps_a_member(&BTreeSet::new()) {
+            "this plan would keep none of its members"
+        } else {
+            "the file has none of its peer URLs"
+        };
+        Err(Code::ClusterNameMismatch
+            .refusal(format!("the cluster that answers is `{recorded}`, not `{wanted}`"))
+            .detail(reason)
+            .details(self.base.members.iter().map(located))
+            .help(Hint::correct_endpoints())
+            .help(format!(
+                "to rename `{recorded}`, apply the rename by itself: change only `cluster.name` in its current file"
+            )))
+    }
+
+    /// Warns that `apply` replaces the `recorded` name.
+    pub(crate) fn rename_warning(&self, recorded: Option<&str>) -> Option<Finding> {
+        let recorded = self.other_name(recorded).filter(|_| self.sets_name())?;
+        let wanted = &self.topology.cluster.name;
+        let message = format!("`apply` renames the cluster from `{recorded}` to `{wanted}`");
+        Some(Code::ClusterIsRenamed.warning(message).help(Hint::correct_endpoints()))
+    }
+
+    /// Puts the file's name into a record. A plan that does not set the name only adds a first one, from a file that
+    /// has a member of the cluster.
+    pub(crate) fn record_name(&self, record: &mut SettingsRecord) {
+        // `doctor` advises a file from `adopt` for one repair. Its name would lock the operator's real file out.
+        let may_be_repair = self.needs_run() && self.purpose() != PlanPurpose::Bootstrap;
+        if may_be_repair && self.topology.cluster.name == PLACEHOLDER_NAME {
+            return;
+        }
+
+        let is_first = record.cluster_name.is_none() && self.keeps_a_member(&BTreeSet::new());
+        if is_first || self.sets_name() {
+            record.cluster_name = Some(self.topology.cluster.name.clone());
+        }
+    }
+
+    /// Whether this plan replaces a recorded name. Upkeep does not, because it leaves the file out. A restore does,
+    /// because its data may come from a different cluster.
+    fn sets_name(&self) -> bool {
+        match self.purpose() {
+            PlanPurpose::Change => !self.leaves_file_out(),
+            PlanPurpose::Bootstrap => true,
+            PlanPurpose::Recovery | PlanPurpose::RollBack => self.has_step(Op::replaces_cluster),
+            PlanPurpose::Upkeep | PlanPurpose::Renewal | PlanPurpose::Destroy => false,
+        }
+    }
+
+    fn change_under_other_name(&self, recorded: &str) -> Finding {
+        let wanted = &self.topology.cluster.name;
+        Code::ClusterNameMismatch
+            .refusal(format!("the cluster that answers is `{recorded}`, not `{wanted}`"))
+            .detail("a cluster is renamed only by an apply that changes nothing else")
+            .help(Hint::correct_endpoints())
+            .help(format!(
+                "if this file is for `{recorded}`, set `cluster.name` back to that, and rename the cluster after this change"
+            ))
+    }
+
+    /// Returns what keeps an apply without steps from recording the name: it needs the record, and a healthy cluster.
+    fn why_name_cannot_be_recorded(
+        &self,
+        now: &Observation,
+        recorded: RecordedName<'_>,
+    ) -> Option<Text> {
+        if let Some(trouble) = troubles(now).into_iter().next() {
+            return Some(trouble.message);
+        }
+        let is_down = |it: &&LiveMember| !matches!(it.health, Health::Healthy | Health::Behind);
+        if let Some(member) = now.members.iter().find(is_down) {
+            return Some(format!("{member} is not healthy").into());
+        }
+        if self.requires.divergence.is_some() {
+            return Some("the members have different data".into());
+        }
+        recorded.is_err().then(|| "the keys under `etcdplan/` cannot be read".into())
+    }
+}
+
+/// Whether an entry has one of a member's peer URLs, or gives it another one in place, at the same client URL.
+fn stays(member: &LiveMember, entry: &MemberSpec) -> bool {
+    let client_url = entry.client_urls.first().filter(|url| !url.is_localhost());
+    let is_readdressed = entry.data == DataPolicy::InPlace
+        && client_url.is_some_and(|url| {
+            member.client_urls.contains(url) && entry.peer_urls.first_host() == url.host()
+        });
+    member.peer_urls.shares_any(&entry.peer_urls) || is_readdressed
+}
+
+pub(crate) fn located(member: &LiveMember) -> String {
+    format!("{member} is at `{}`", member.peer_urls)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_saved_plan_without_steps_needs_the_recorded_name() {
+        for name in ["named", "stopped-api-server"] {
+            let path = format!("tests/released/4c11215b/plans/{name}.json");
+            let plan = Plan::from_json(&std::fs::read_to_string(path).unwrap()).unwrap();
+            assert!(plan.steps.is_empty() && plan.depends_on_name(), "{name}");
+            assert_eq!(plan.check_name(&plan.base, Ok(Some("bed"))), Ok(None));
+            assert_eq!(plan.check_name(&plan.base, Ok(Some("prod"))).unwrap_err().code, "E0549");
+        }
+    }
+}
