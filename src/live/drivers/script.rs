@@ -188,7 +188,15 @@ impl Script {
 /// The shell functions that a probe calls. Their comments and indentation would cost a new connection one
 /// more round trip.
 pub(super) fn probe_functions() -> String {
-    let functions = ShellFile::joined(&parts::PROBE);
+    without_comments(&ShellFile::joined(&parts::PROBE))
+}
+
+/// Returns the part of the probe's functions that finds a host's members and their certificates.
+pub(super) fn credential_functions() -> String {
+    without_comments(&ShellFile::joined(&[ShellFile::ProbeCredentials]))
+}
+
+fn without_comments(functions: &str) -> String {
     let lines = functions.split_inclusive('\n').map(|line| line.trim_start_matches(' '));
     lines.filter(|line| !line.starts_with('#')).collect()
 }

@@ -48,6 +48,7 @@ pub(super) enum ShellFile {
     ProbeDisks,
     ProbeLastStart,
     ProbeCrashes,
+    ProbeCredentials,
     Probe,
     FindTools,
     Transfer,
@@ -67,7 +68,7 @@ pub(super) enum ShellFile {
 }
 
 /// The parts that make up the probe's shell functions.
-pub(super) const PROBE: [ShellFile; 16] = [
+pub(super) const PROBE: [ShellFile; 17] = [
     ShellFile::Engine,
     ShellFile::StopPod,
     ShellFile::StopContainer,
@@ -76,6 +77,7 @@ pub(super) const PROBE: [ShellFile; 16] = [
     ShellFile::Selinux,
     ShellFile::ProbeLastStart,
     ShellFile::ProbeCrashes,
+    ShellFile::ProbeCredentials,
     ShellFile::Boot,
     ShellFile::MemberData,
     ShellFile::Systemd,
@@ -341,6 +343,7 @@ impl ShellFile {
             Self::ProbeDisks => file!("discover/disks"),
             Self::ProbeLastStart => file!("discover/last_start"),
             Self::ProbeCrashes => file!("discover/crashes"),
+            Self::ProbeCredentials => file!("discover/members_and_credentials"),
             Self::Probe => file!("discover/probe_over_ssh"),
             Self::FindTools => file!("recover/find_tools"),
             Self::Transfer => file!("move_data/transfer_over_ssh"),

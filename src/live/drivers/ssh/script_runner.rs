@@ -165,7 +165,7 @@ impl SshClient {
 
         // Log in again if the old shell is dead, as after a reboot. Every script is safe to run twice.
         if let Some(mut shell) = slot.take()
-            && shell.begin(script, BEGIN_TIMEOUT).await.is_ok()
+            && begin(&mut shell, &host, script).await.is_ok()
         {
             return Ok(RunningScript {
                 host,
@@ -191,10 +191,7 @@ impl SshClient {
 
         let mut call =
             RunningScript { host, shell, slot, limit, failed, logged, _awaited: awaited };
-        let functions = quote(&probe_functions());
-        log_sent(&call.host, functions.len(), "define the probe's functions");
-        let script = format!("{PROBE_FUNCTIONS}={functions}\n{script}");
-        match call.shell.begin(&script, BEGIN_TIMEOUT).await {
+        match begin(&mut call.shell, &call.host, script).await {
             Ok(()) => Ok(call),
             Err(broken) => Err(call.explain(broken)),
         }
@@ -217,6 +214,17 @@ impl SshClient {
         let mut shells = self.shells.lock().unwrap_or_else(PoisonError::into_inner);
         Arc::clone(shells.entry(host.to_owned()).or_default())
     }
+}
+
+/// Begins a script. The first one that uses the probe's functions brings them along.
+async fn begin(shell: &mut RootShell, host: &str, script: &str) -> Result<(), ShellFailure> {
+    if shell.has_probe_functions || !script.contains(PROBE_FUNCTIONS) {
+        return shell.begin(script, BEGIN_TIMEOUT).await;
+    }
+    let functions = quote(&probe_functions());
+    log_sent(host, functions.len(), "define the probe's functions");
+    shell.has_probe_functions = true;
+    shell.begin(&format!("{PROBE_FUNCTIONS}={functions}\n{script}"), BEGIN_TIMEOUT).await
 }
 
 /// Logs the size of a script or a file that goes to a host.

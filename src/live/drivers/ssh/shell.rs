@@ -51,6 +51,8 @@ pub(super) struct RootShell {
     errors: ChildStderr,
     /// The bytes received on stderr since the last script began.
     pub stderr: Vec<u8>,
+    /// Whether the shell has been sent the probe's functions.
+    pub has_probe_functions: bool,
     /// The line that delimits scripts and their output. It is random, so that no data contains it.
     mark: String,
 }
@@ -95,7 +97,8 @@ impl RootShell {
         };
 
         let mark = format!("etcdplan-{:016x}\n", RandomState::new().hash_one(()));
-        Ok(Self { ssh, input, output: BufReader::new(output), errors, stderr: Vec::new(), mark })
+        let (output, stderr) = (BufReader::new(output), Vec::new());
+        Ok(Self { ssh, input, output, errors, stderr, has_probe_functions: false, mark })
     }
 
     /// Waits until the root shell is ready or sudo asks for a password, skipping the output of login scripts.

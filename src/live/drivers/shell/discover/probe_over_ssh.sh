@@ -1,12 +1,6 @@
 # Read-only. Each function prints raw evidence as "name value" lines, and decides nothing. Whatever may hold
 # any byte is in Base64.
 
-encoded() {
-  printf '%s ' "$1"
-  base64 -w 0 <"$2"
-  echo
-}
-
 machine() {
   read -r name </proc/sys/kernel/hostname
   read -r id </etc/machine-id
@@ -15,13 +9,6 @@ machine() {
   date '+time %s.%N'
   [ ! -d /run/systemd/system ] || echo systemd
   if is_logged 0 || is_logged 1; then echo logged; fi
-}
-
-# is_logged DESCRIPTOR: sudo stands between this shell and ssh only if it logs what passes.
-is_logged() {
-  read -r parent <"/proc/$PPID/comm"
-  # shellcheck disable=SC3013 # dash, bash and busybox all have -ef
-  case $parent in sudo*) ! [ "/proc/$$/fd/$1" -ef "/proc/$PPID/fd/$1" ] ;; *) false ;; esac
 }
 
 # The programs that are missing or lack an option, each after the kind of work that needs it.
@@ -46,21 +33,6 @@ lacking() {
   # It must count in bytes, and leave the rest of a pipe to the next program.
   rest=$(echo abcdef | { dd bs=256K skip=1 count=2 iflag=fullblock,skip_bytes,count_bytes status=none && tr a-z A-Z; })
   [ "$rest" = bcDEF ] || echo 'move dd iflag=count_bytes'
-}
-
-# The processes that have a database of etcd open, even a deleted one.
-databases() {
-  find /proc/[0-9]*/fd \( -lname '*/snap/db' -o -lname '*/snap/db (deleted)' \) -printf '%p %l\n' | while read -r open name; do
-    process=${open%/fd/*}
-    printf 'pid %s\nname %s\n' "${process#/proc/}" "$name"
-    stat -L -c 'file %d:%i' "$open"
-    # shellcheck disable=SC3013 # as above
-    [ "$process/root" -ef / ] || echo contained
-    read -r line <"$process/stat" && printf 'stat %s\n' "${line##*) }"
-    while read -r line; do printf 'cgroup %s\n' "$line"; done <"$process/cgroup"
-    encoded arguments "$process/cmdline"
-    encoded environment "$process/environ"
-  done
 }
 
 kubelets() {
@@ -313,39 +285,6 @@ public_key() {
   public=$(openssl pkey -in "$1" -pubout -outform DER | base64 -w 0)
   [ -n "$public" ] || public=$(sed -n '/BEGIN.*PRIVATE KEY/,$p' "$1" | ssh-keygen -y -P '' -f /dev/stdin | cut -d ' ' -f 2)
   [ -z "$public" ] || printf 'public %s\n' "$public"
-}
-
-# The certificates in these files, and those in their folders that have a key or are called like a CA.
-certificates_beside() {
-  folders=
-  for named; do
-    certificates_in "$named"
-    folder=${named%/*}
-    case $folders in *"|$folder|"*) continue ;; esac
-    folders="$folders|$folder|"
-    for file in "$folder"/*.crt "$folder"/*.pem; do
-      case ${file##*/} in ca.* | *[-_]ca.*) certificates_in "$file" && continue ;; esac
-      for key in "${file%.*}.key" "${file%.*}-key.pem" "${file%.*}.key.pem" "${file%[-_.]cert.pem}"[-_.]key.pem; do
-        [ -f "$key" ] && certificates_in "$file" && printf 'key %s\n' "$key" && break
-      done
-    done
-  done
-}
-
-# pairs_at PREFIX: the certificates whose paths begin like this, and that have a key.
-pairs_at() {
-  for file in "$1"*.crt; do
-    [ -f "${file%.*}.key" ] && certificates_in "$file" && printf 'key %s\n' "${file%.*}.key"
-  done
-}
-
-certificates_in() {
-  [ -f "$1" ] && printf 'path %s\n' "$1" && sed -n '/BEGIN CERTIFICATE/,/END CERTIFICATE/s/^/pem /p' "$1" && echo
-}
-
-# Only `connect.credentials: host` and `--from-host` ask for this.
-private_key() {
-  if is_logged 1; then echo logged; else encoded text "$1"; fi
 }
 
 # version PROGRAM [FLAG...]: etcd parses its flags, prints its version and exits.

@@ -1,12 +1,14 @@
 //! Finds the members on a host, and the certificates that a client could use. This is the only code that fetches a
 //! private key.
 
+use tokio::sync::OnceCell;
+
 use crate::base::finding::{Code, Finding};
 use crate::base::url::Urls;
 use crate::live::drivers::ssh::probe::find_supervisor_and_data::USUAL_DATA_DIR;
 use crate::live::drivers::ssh::probe::inventory::HostInventory;
 use crate::live::drivers::ssh::probe::parse;
-use crate::live::drivers::ssh::probe::session::{ProbeSession, question};
+use crate::live::drivers::ssh::probe::session::{ProbeAnswer, ProbeSession, question};
 use crate::live::drivers::ssh::script_runner::SshClient;
 use crate::live::storage::ExcerptQuery;
 use crate::model::etcd_config::{SettingName, SettingValues};
@@ -30,17 +32,26 @@ enum PathResolution {
 }
 
 /// Reads the etcd settings, certificates and keys on one host, as root.
-pub(in crate::live::drivers::ssh) struct CredentialProbe<'a>(pub(super) ProbeSession<'a>);
+pub(in crate::live::drivers::ssh) struct CredentialProbe<'a> {
+    pub(super) session: ProbeSession<'a>,
+    databases: OnceCell<ProbeAnswer>,
+}
 
 impl<'a> CredentialProbe<'a> {
     pub(in crate::live::drivers::ssh) fn new(ssh: &'a SshClient, host: &str) -> Self {
-        Self(ProbeSession { ssh, host: host.to_owned() })
+        let session = ProbeSession { ssh, host: host.to_owned() };
+        Self { session, databases: OnceCell::new() }
+    }
+
+    /// Returns the host's answer about the processes that have a database open.
+    pub(super) async fn databases(&self) -> Result<&ProbeAnswer, Finding> {
+        self.databases.get_or_try_init(|| self.session.ask_of_credentials("databases".into())).await
     }
 
     /// Lists the running members whose settings are in flags or variables, in one round trip.
     pub(in crate::live::drivers::ssh) async fn running(&self) -> Result<Vec<EtcdOnHost>, Finding> {
-        let databases = self.0.recall_one("databases").await?;
-        let all = parse::processes(&databases, None).into_iter().map(|process| EtcdOnHost {
+        let databases = self.databases().await?;
+        let all = parse::processes(databases, None).into_iter().map(|process| EtcdOnHost {
             settings: process.settings(),
             paths: PathResolution::OfProcess(process.pid),
         });
@@ -49,7 +60,7 @@ impl<'a> CredentialProbe<'a> {
 
     /// Whether any etcd runs on the host.
     pub(in crate::live::drivers::ssh) async fn has_process(&self) -> Result<bool, Finding> {
-        Ok(self.0.recall_one("databases").await?.get("pid").is_some())
+        Ok(self.databases().await?.get("pid").is_some())
     }
 
     /// Lists the members that a supervisor has settings for. With `only_in_use`, those that are stopped and disabled
@@ -58,7 +69,7 @@ impl<'a> CredentialProbe<'a> {
         &self,
         only_in_use: bool,
     ) -> Result<Vec<EtcdOnHost>, Finding> {
-        let inventory = Box::pin(HostInventory::take(self.0.clone(), &[])).await?;
+        let inventory = Box::pin(HostInventory::take(self.session.clone(), &[])).await?;
         let all = inventory.installations.iter().filter(|own| own.is_in_use() || !only_in_use);
         let all = all.filter_map(|own| {
             let paths = PathResolution::OfSupervisor(own.supervisor().into());
@@ -75,16 +86,17 @@ impl<'a> CredentialProbe<'a> {
         let on_host = |key: SettingName| etcd.on_host(etcd.settings.get(&key)?);
         let mut path = on_host(SettingName::DATA_DIR).unwrap_or_else(|| USUAL_DATA_DIR.to_owned());
         let wal = on_host(SettingName::WAL_DIR).unwrap_or_default();
-        let mut answer = self.0.ask_one(question("directory", [&path, &wal])).await?;
+        let mut answer = self.session.ask_one(question("directory", [&path, &wal])).await?;
         if answer.get("file").is_none() && etcd.settings.is_empty() {
-            let others = self.0.ask_one(question("other_data", [&path])).await?;
+            let others = self.session.ask_one(question("other_data", [&path])).await?;
             answer = others.records("path").pop().unwrap_or_default();
             path = answer.get("path").unwrap_or(&path).to_owned();
         }
 
-        let database = self.0.database(&format!("{path}/member"), ExcerptQuery::Members).await?;
+        let database =
+            self.session.database(&format!("{path}/member"), ExcerptQuery::Members).await?;
         Ok(StoredMembers {
-            host: self.0.host.clone(),
+            host: self.session.host.clone(),
             settings: etcd.settings.clone(),
             owner: parse::directory(&answer, &path, None).data.owner,
             ..database.and_then(|database| database.members()).unwrap_or_default()
@@ -99,7 +111,7 @@ impl<'a> CredentialProbe<'a> {
         let mut files = TlsFiles::named_in(&etcd.settings, |path| etcd.on_host(path));
         let both =
             [question("certificates_beside", files.named()), question("pairs_at", [ADMIN_FILES])];
-        let answer = self.0.ask_one(both.join("\n")).await?;
+        let answer = self.session.ask_of_credentials(both.join("\n")).await?;
         for record in answer.records("path") {
             let (path, key) = (record.get("path").unwrap_or_default(), record.get("key"));
             let text = record.all("pem").flat_map(|line| [line, "\n"]).collect();
@@ -112,11 +124,11 @@ impl<'a> CredentialProbe<'a> {
         &self,
         path: &str,
     ) -> Result<Vec<u8>, Finding> {
-        let answer = self.0.ask_one(question("private_key", [path])).await?;
+        let answer = self.session.ask_of_credentials(question("private_key", [path])).await?;
         if answer.get("logged").is_some() {
             let message = format!(
                 "no key is read from `{}`, because sudo would write it to its I/O log",
-                self.0.host
+                self.session.host
             );
             return Err(Code::NoCertificateFromHost.error(message));
         }

@@ -50,8 +50,9 @@ impl CredentialProbe<'_> {
         etcd: &EtcdOnHost,
         settings: &Settings,
     ) -> Result<Greeting, Finding> {
-        let host = &self.0.host;
-        let answer = self.0.ask_one(self.greeting_question(etcd, settings).await?).await?;
+        let host = &self.session.host;
+        let answer =
+            self.session.ask_of_credentials(self.greeting_question(etcd, settings).await?).await?;
         let program = answer.get("program").ok_or_else(|| {
             Code::CannotRunEtcdctl
                 .error(format!("`{host}` has no `etcdctl`"))
@@ -95,10 +96,9 @@ impl CredentialProbe<'_> {
         // The process of a member with a configuration file is not known, so any etcd's program will do.
         let pids = match etcd.pid() {
             Some(pid) => vec![pid],
-            None => parse::processes(&self.0.recall_one("databases").await?, None)
-                .iter()
-                .map(|it| it.pid)
-                .collect(),
+            None => {
+                parse::processes(self.databases().await?, None).iter().map(|it| it.pid).collect()
+            }
         };
         let path = |path: &Option<PathBuf>| {
             path.as_ref().map_or_default(|path| path.display().to_string())

@@ -9,7 +9,7 @@ use base64::prelude::BASE64_STANDARD;
 
 use crate::base::finding::{Code, Finding};
 use crate::live::debug_log;
-use crate::live::drivers::script::quote;
+use crate::live::drivers::script::{credential_functions, quote};
 use crate::live::drivers::ssh::script_runner::{PROBE_FUNCTIONS, SshClient};
 
 /// How long a host may stay silent before its probe fails. It is short, in case a disk hangs.
@@ -61,6 +61,25 @@ impl ProbeSession<'_> {
         limit: Duration,
         questions: &[String],
     ) -> Result<Vec<ProbeAnswer>, Finding> {
+        self.ask_with(&format!("eval \"${PROBE_FUNCTIONS}\""), limit, questions).await
+    }
+
+    /// Asks a question that needs only the functions for credentials. Sending all others would take two more round trips.
+    pub(super) async fn ask_of_credentials(
+        &self,
+        question: String,
+    ) -> Result<ProbeAnswer, Finding> {
+        let mut answers =
+            self.ask_with(&credential_functions(), ANSWER_TIMEOUT, &[question]).await?;
+        Ok(answers.pop().unwrap_or_default())
+    }
+
+    async fn ask_with(
+        &self,
+        functions: &str,
+        limit: Duration,
+        questions: &[String],
+    ) -> Result<Vec<ProbeAnswer>, Finding> {
         if questions.is_empty() {
             return Ok(Vec::new());
         }
@@ -68,7 +87,7 @@ impl ProbeSession<'_> {
         let mark = format!("-- etcdplan {} --", process::id());
         // Many questions are expected to fail, so only the log wants their errors.
         let errors = if debug_log::is_on() { "" } else { " 2>/dev/null" };
-        let mut script = format!("eval \"${PROBE_FUNCTIONS}\"\nset +eu\nexec </dev/null{errors}\n");
+        let mut script = format!("{functions}\nset +eu\nexec </dev/null{errors}\n");
         for question in questions {
             script.extend([question, "\nprintf '\\n%s\\n' '", &mark, "'\n"]);
         }
