@@ -28,7 +28,7 @@ pub(super) fn start_log() -> Result<(), Finding> {
 
     let lines = fmt::layer().with_writer(io::stderr).with_timer(Uptime::default());
     // Only these events have their secrets removed, so events from libraries such as h2 are excluded.
-    let own = Targets::new().with_target("etcdplan::evidence::debug_log", Level::DEBUG);
+    let own = Targets::new().with_target(debug_log::TARGET, Level::DEBUG);
     let log = tracing_subscriber::registry().with(lines.with_target(false)).with(own);
     // A program that calls `main` may have a subscriber of its own, which then gets the events.
     let _ = tracing::subscriber::set_global_default(log);

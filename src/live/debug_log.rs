@@ -14,6 +14,9 @@ use crate::base::finding::Finding;
 use crate::base::text::Text;
 use crate::model::evidence::secret_values::hidden_in;
 
+/// The `tracing` target of this module's events.
+pub(crate) const TARGET: &str = module_path!();
+
 /// The secrets that this process has read while the log was on.
 static SECRETS: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
 
