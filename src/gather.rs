@@ -18,8 +18,8 @@ use futures_util::future::{OptionFuture, join_all};
 
 use crate::base::finding::Finding;
 use crate::base::url::Url;
+use crate::live::backend::records::{installs, last_apply, out_of_service};
 use crate::live::backend::{Etcd, HostOperations};
-use crate::live::records::{installs, last_apply, out_of_service};
 use crate::model::cluster::member::MemberId;
 use crate::model::cluster::observation::{LiveMember, Observation};
 use crate::model::evidence::features::Features;
@@ -198,10 +198,16 @@ async fn look_during_move(
         return Err(why);
     }
 
-    match hosts.recorded_outage().await {
-        Ok(recorded) => recorded.ok_or(why),
-        Err(unread) => Err([why, vec![unread]].concat()),
+    let mut recording = match hosts.recorded_outage().await {
+        Ok(recorded) => recorded.ok_or(why)?,
+        Err(unread) => return Err([why, vec![unread]].concat()),
+    };
+    let evidence = &mut recording.evidence;
+    if let Some(intent) = &evidence.intent {
+        (evidence.settings, evidence.originals) =
+            (intent.settings.clone(), intent.originals.clone());
     }
+    Ok(recording)
 }
 
 /// Reads the facts of all hosts that a plan may work on. Returns `None` if the file's driver cannot read hosts.

@@ -9,7 +9,5 @@ pub(crate) mod drivers;
 pub(crate) mod etcd;
 #[warn(clippy::wildcard_enum_match_arm, reason = "a forgotten case can cost a quorum")]
 pub(crate) mod journal;
-#[warn(clippy::wildcard_enum_match_arm, reason = "a forgotten case can cost a quorum")]
-pub(crate) mod records;
 pub(crate) mod storage;
 pub(crate) mod supplies;

@@ -7,8 +7,9 @@ pub(crate) mod api_servers;
 pub(crate) mod assumed_health;
 mod canary;
 pub(crate) mod caveats;
-mod change_id;
+pub(crate) mod change_id;
 mod cluster_at_each_step;
+pub(crate) mod continuation;
 pub(crate) mod data_owner;
 pub(crate) mod deferred_checks;
 pub(crate) mod diff;
@@ -175,8 +176,12 @@ pub struct Summary {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Step {
-    /// The step's number, counted from 1.
-    pub id: usize,
+    /// The step's number, counted from 1. In a plan that continues a change, the numbers go on from its finished steps.
+    #[serde(rename = "id")]
+    pub number: usize,
+    /// The step's place in this plan, counted from 1.
+    #[serde(skip)]
+    pub position: usize,
     /// The operation and its member.
     #[serde(flatten)]
     pub action: Action,
@@ -223,10 +228,10 @@ pub enum Performer {
 impl Step {
     /// A step without dependencies. The remaining fields are filled in when it is added to a plan.
     pub fn new(action: Action, reason: impl Into<Cow<'static, str>>) -> Self {
-        let (id, member_id, depends_on, by) = Default::default();
+        let (number, position, member_id, depends_on, by) = Default::default();
         let [before, lowest, after] = Default::default();
         let reason = reason.into();
-        Self { id, action, member_id, reason, depends_on, by, before, lowest, after }
+        Self { number, position, action, member_id, reason, depends_on, by, before, lowest, after }
     }
 
     pub(crate) fn op(&self) -> &Op {
@@ -246,7 +251,7 @@ impl Step {
 impl Plan {
     /// The live member that a change is about.
     pub fn live(&self, change: &Change) -> Option<&LiveMember> {
-        self.base.member(change.member_id?)
+        self.member(change.member_id?)
     }
 
     /// Whether this member of a recovery is a former member, whose data occupies the location of a new member.
@@ -266,6 +271,11 @@ impl Plan {
         self.steps.iter().map(Step::op).any(is_meant)
     }
 
+    /// Whether a member moves to another host with its data, which an earlier apply may have copied already.
+    pub(crate) fn moves(&self, member: &Name) -> bool {
+        self.changes.iter().any(|it| it.kind == ChangeKind::Move && it.member == *member)
+    }
+
     /// Whether this plan moves the data of a job's member, which may then be on either of two hosts.
     pub fn moves_data_of(&self, job: &Job) -> bool {
         self.steps_of(&job.member).any(|step| step.op().moves_data())
@@ -273,7 +283,7 @@ impl Plan {
 
     /// Whether a step starts, replaces or removes a member that is not healthy.
     pub(crate) fn repairs_a_member(&self) -> bool {
-        let mut members = self.steps.iter().filter_map(|step| self.base.member(step.member_id?));
+        let mut members = self.steps.iter().filter_map(|step| self.member(step.member_id?));
         members.any(|member| member.health != Health::Healthy)
     }
 

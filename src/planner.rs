@@ -6,7 +6,6 @@ pub(crate) mod advice;
 pub(crate) mod cluster_identity;
 #[warn(clippy::wildcard_enum_match_arm, reason = "a forgotten case can cost a quorum")]
 mod continuation;
-mod continued_renewals;
 mod draft;
 pub(crate) mod drift;
 pub(crate) mod host_readiness;
@@ -14,6 +13,7 @@ pub(crate) mod inputs;
 pub(crate) mod left_undone;
 pub(crate) mod likely_mistakes;
 pub(crate) mod make;
+mod open_change;
 pub(crate) mod order;
 pub(crate) mod plan_or_fetch;
 pub(crate) mod procedures;

@@ -2,7 +2,7 @@
 
 use crate::base::finding::Finding;
 use crate::live::backend::Etcd;
-use crate::live::records::last_apply;
+use crate::live::backend::records::last_apply;
 use crate::plan::Plan;
 use crate::plan::caveats::Caveat;
 

@@ -2,7 +2,7 @@
 
 use crate::base::finding::{Code, Finding};
 use crate::live::backend::Etcd;
-use crate::live::records::last_apply;
+use crate::live::backend::records::last_apply;
 use crate::model::record::intent::Intent;
 use crate::model::record::reviewed_scope::ReviewedScope;
 use crate::plan::Plan;
@@ -12,8 +12,6 @@ const DIFFERS: &str =
     "the cluster, the file or the flags differ from those of the review, so nothing was changed";
 const OTHER_ORIGINALS: &str =
     "the hosts' settings differ from the record that was reviewed, so nothing was changed";
-const WITHOUT_OLD_VALUES: &str = "the expected id does not cover the old values of the settings, so the change must be \
-    planned again: those values were changed or recorded after the review, or the id is from an earlier etcdplan";
 
 /// Refuses a plan that would act, unless it is the expected change or what an interrupted apply has left of it.
 pub async fn check_is_expected(
@@ -39,7 +37,15 @@ pub async fn check_is_expected(
     // Whoever can write to the cluster cannot widen a recorded scope: its id would change.
     let unfinished = unfinished_apply(cluster).await?;
     let is_expected = |begun: &ReviewedScope| begun.id() == expected;
-    if unfinished.iter().flat_map(|intent| intent.continued_by(&scope)).any(is_expected) {
+    // While the only voter is down for its move, only the plan has what was recorded.
+    let carried = plan.requires().continues.iter().filter(|_| plan.outage_of().is_some());
+    let carried = carried.flat_map(|it| &it.scopes).filter(|begun| begun.covers(&scope));
+    if unfinished
+        .iter()
+        .flat_map(|intent| intent.continued_by(&scope))
+        .chain(carried)
+        .any(is_expected)
+    {
         return Ok(());
     }
 
@@ -48,8 +54,6 @@ pub async fn check_is_expected(
     } else {
         "this plan is not the expected change"
     };
-    let cause =
-        if scope.id_without_old_values() == expected { WITHOUT_OLD_VALUES } else { DIFFERS };
     let refusal = Code::ChangeIdMismatch
         .refusal(message)
         .detail(format!("expected: {expected}"))
@@ -57,7 +61,7 @@ pub async fn check_is_expected(
     if has_other_originals {
         return Err(refusal.detail(OTHER_ORIGINALS).help(reverts::refresh_hint()));
     }
-    Err(refusal.detail(cause).help(format!(
+    Err(refusal.detail(DIFFERS).help(format!(
         "review the plan above. If it is right, apply it with `--expect {}`",
         scope.id()
     )))

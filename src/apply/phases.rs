@@ -104,6 +104,7 @@ pub async fn apply<D: Desk>(
         PlanOrigin::File(asked, checked) => (Some(asked), Some(*checked), None),
         PlanOrigin::Survey(asked, checked, disks) => (Some(asked), Some(*checked), Some(*disks)),
     };
+    flags.members = asked.and_then(|asked| Some(asked.request.change()?.members.clone()));
     let expected = flags.expected_id.as_deref();
 
     // 1. Check the plan, and show it. It is shown even if a check has failed.

@@ -64,8 +64,7 @@ pub struct RunObservation {
 /// stores only the state that an observation cannot show.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Run<'p> {
-    /// The plan being run. It is owned only in the public `Run`, which is made from a `Plan`.
-    plan: Cow<'p, Plan>,
+    plan: &'p Plan,
     options: RunOptions,
     /// The index of the current step.
     step: Option<usize>,
@@ -124,7 +123,7 @@ enum RunDecision {
 
 impl<'p> Run<'p> {
     /// Creates a run that has not observed the cluster yet.
-    pub fn new(plan: Cow<'p, Plan>, options: RunOptions) -> Self {
+    pub fn new(plan: &'p Plan, options: RunOptions) -> Self {
         Self {
             plan,
             options,
@@ -216,7 +215,7 @@ impl<'p> Run<'p> {
         };
 
         let evidence = &self.plan.named_evidence(&observed.recording);
-        let later = self.plan.steps.iter().skip(step.id).map(|later| &later.action);
+        let later = self.plan.steps.iter().skip(step.position).map(|later| &later.action);
 
         // A member may come back as the leader, and not as planned. Another action would make the run forget its restart,
         // and repeat it for ever.
@@ -231,8 +230,8 @@ impl<'p> Run<'p> {
         // The step is judged as if leadership had already moved. This avoids a transfer for a step that is then
         // refused.
         let cluster = if leader_move.is_some() { &cluster.after(action)? } else { cluster };
-        let cluster = &assumed_health::for_step(&self.plan, step, cluster, &observed.recording);
-        stale::health::check_lost_members(&self.plan, self.done(), cluster)?;
+        let cluster = &assumed_health::for_step(self.plan, step, cluster, &observed.recording);
+        stale::health::check_lost_members(self.plan, self.done(), cluster)?;
         judge(cluster, &wanted, evidence, &self.plan.limits)?;
         self.plan.check_move_can_finish(&wanted, cluster)?;
         stale::health::check_margin(step, &wanted, cluster)?;
@@ -299,7 +298,7 @@ impl<'p> Run<'p> {
         }
 
         let in_model =
-            stale::cluster_id_and_members::position_from(&self.plan, self.done(), cluster)?;
+            stale::cluster_id_and_members::position_from(self.plan, self.done(), cluster)?;
         let step = observed.unfinished_upkeep.map_or(in_model, |upkeep| upkeep.min(in_model));
         self.check_is_not_a_repeat(step, cluster)?;
 
@@ -398,7 +397,8 @@ impl<'p> Run<'p> {
             return Some(interrupted());
         }
 
-        let until = self.options.until.filter(|until| *until <= self.done())?;
+        let until = self.options.until?;
+        self.plan.steps_until(until).filter(|allowed| *allowed <= self.done())?;
         let message = format!("stopped after step {until}, as requested");
         Some(
             Code::StoppedAsAsked

@@ -1,6 +1,5 @@
 //! The main loop of a run, and its interface to the outside world.
 
-use std::borrow::Cow;
 use std::time::Duration;
 
 use crate::apply::run::{Run, RunObservation};
@@ -68,7 +67,7 @@ pub async fn run_plan(
     options: RunOptions,
     world: &mut impl RunEnvironment,
 ) -> Result<(), Vec<Finding>> {
-    let mut run = Run::new(Cow::Borrowed(plan), options);
+    let mut run = Run::new(plan, options);
     let (mut before, mut outdated) = (world.now(), 0);
     let mut has_watched = false;
 

@@ -47,11 +47,12 @@ use crate::base::text::Text;
 use crate::live::backend::{Backend, Clock as _, Etcd as _, JournalLine};
 use crate::live::journal::Fact;
 use crate::model::cluster::action::Action;
-use crate::model::cluster::member::{ClusterId, MemberId, Name};
+use crate::model::cluster::member::{ClusterId, MemberId};
 use crate::model::cluster::model;
 use crate::model::cluster::observation::{Disturbance, LiveMember};
 use crate::model::cluster::op::{Op, StepChannel};
 use crate::model::record::last_change::CiRun;
+use crate::plan::diff::Requests;
 use crate::plan::preparation::CompletedPreparations;
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::{Plan, assumed_health};
@@ -77,8 +78,8 @@ pub struct SessionFlags {
     pub hosts: HostCheck,
     /// Whether `--no-verify` was passed.
     pub skips_hashes: bool,
-    /// The members named by `--replace`.
-    pub replace: BTreeSet<Name>,
+    /// The members named by `--restart` and `--replace`. `None`: the plan was saved, or is no change.
+    pub members: Option<Requests>,
     /// The change id given to `--expect`.
     pub expected_id: Option<String>,
     /// The CI run that this process belongs to, for the record of the last apply.
@@ -139,7 +140,7 @@ pub async fn run_session<B: Backend>(
             ..AuxiliaryTaskState::default()
         },
         checked: flags.hosts.clone(),
-        record: RecordState::default(),
+        record: RecordState::new(options.until),
         history: RunHistory::default(),
     };
 
@@ -241,6 +242,8 @@ impl<B: Backend, O: Operator + Send> RunEnvironment for ApplySession<'_, B, O> {
         let is_continued = self.record.status == ApplyRecordStatus::Inherited;
         let unfinished_upkeep =
             self.progress.unfinished_upkeep(&recording.evidence.databases, is_continued);
+
+        self.note_defragmentations();
 
         let has_quorum = cluster.as_ref().is_ok_and(|cluster| cluster.standing().has_quorum());
         // Without a quorum, no other apply can take the lock, and we cannot renew it.

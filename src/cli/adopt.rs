@@ -11,7 +11,7 @@ use crate::cli::console::Console;
 use crate::cli::hosts::{self, HostSource};
 use crate::cli::{Exit, args, block_on, file};
 use crate::gather::look::look;
-use crate::live::records::last_apply;
+use crate::live::backend::records::last_apply;
 use crate::model::cluster::observation::Observation;
 use crate::model::evidence::discovered_route::DiscoveredRoute;
 use crate::model::evidence::hosts::MemberSites;

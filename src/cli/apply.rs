@@ -29,9 +29,9 @@ use crate::cli::recover::request::RecoveryRequest;
 use crate::cli::{Exit, block_on, fleet};
 use crate::gather::look::look;
 use crate::gather::recovery::{FilePlan, plan_recovery_or_rest};
+use crate::live::backend::records::last_apply;
 use crate::live::drivers::Machines;
 use crate::live::etcd::Cluster;
-use crate::live::records::last_apply;
 use crate::model::topology::check_policy;
 use crate::plan::Plan;
 use crate::planner::plan_or_fetch::EvidenceFlags;
@@ -220,7 +220,6 @@ impl<'a> ClusterApply<'a> {
         let flags = SessionFlags {
             lock_timeout: (args.lock == LockMode::Etcd).then_some(args.lock_timeout.0),
             skips_hashes: args.no_verify,
-            replace: args.requests.replace.iter().map(|name| name.as_str().into()).collect(),
             expected_id: args.expected_ids().next().cloned(),
             ci: ci_run::current(wanted).await,
             ..SessionFlags::default()

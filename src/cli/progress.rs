@@ -52,6 +52,8 @@ pub(super) struct ProgressView {
     interrupts: watch::Receiver<u32>,
     /// The titles of all steps.
     pub(super) steps: Vec<String>,
+    /// How many steps of the change were done before this plan was made.
+    pub(super) earlier: usize,
     /// How many steps have been reported as done.
     pub(super) done: usize,
     /// How many steps are done according to the last observation.
@@ -86,10 +88,11 @@ impl ProgressView {
             console,
             interrupts,
             steps,
+            earlier: plan.finished_steps(),
             done: 0,
             observed_done: 0,
-            leader_moves: moves.map(|step| step.id).collect(),
-            promotions: promotions.map(|step| step.id).collect(),
+            leader_moves: moves.map(|step| step.position).collect(),
+            promotions: promotions.map(|step| step.position).collect(),
             standing: None,
             final_findings: Vec::new(),
             pauses: false,
@@ -298,7 +301,7 @@ impl ProgressView {
 
         let title = match self.steps.get(self.done) {
             Some(_) if self.console.can_redraw => self.step().trim_end().to_owned(),
-            Some(step) => format!("[{}/{}] {step}", self.done + 1, self.steps.len()),
+            Some(step) => format!("{} {step}", self.counter()),
             None => "Verifying the cluster".to_owned(),
         };
         activity::set(Some(Activity { title, reason: Some(reason), since }));
@@ -336,13 +339,18 @@ impl ProgressView {
     fn step(&self) -> String {
         let width = self.steps.iter().map(|step| step.chars().count()).max().unwrap_or_default();
         let step = self.steps.get(self.done).map_or("", String::as_str);
-        format!("{:>2}  {step:width$}", self.done + 1)
+        format!("{:>2}  {step:width$}", self.earlier + self.done + 1)
     }
 
     /// Logs a line about the current step: `[3/6] promote infra3 when it is in sync: 4 voters, can lose 1   2s`.
     fn log(&self, fact: &str) {
         let step = self.steps.get(self.done).map_or("", String::as_str);
-        self.console.note(format!("[{}/{}] {step}: {fact}", self.done + 1, self.steps.len()));
+        self.console.note(format!("{} {step}: {fact}", self.counter()));
+    }
+
+    /// Formats the number of the current step, and of all: `[3/6]`.
+    fn counter(&self) -> String {
+        format!("[{}/{}]", self.earlier + self.done + 1, self.earlier + self.steps.len())
     }
 }
 

@@ -2,8 +2,8 @@
 
 use crate::base::finding::{Code, Finding};
 use crate::gather::{TopologyWithHosts, host_facts, local_settings};
+use crate::live::backend::records::{installs, last_apply};
 use crate::live::backend::{Etcd, HostOperations};
-use crate::live::records::{installs, last_apply};
 use crate::model::cluster::observation::Observation;
 use crate::model::evidence::hosts::{MemberSites, ProbeScope};
 use crate::model::evidence::installs::InstallRecords;
@@ -57,10 +57,10 @@ pub(crate) async fn left_undone(
 }
 
 /// Whether the plan's facts still hold for the hosts that the run has left alone. A start in an outage has compared no
-/// host, a continued plan has steps that this run has not verified, and the `prepare` hook may edit any host. A
+/// host, and the `prepare` hook may edit any host. A
 /// start may keep a setting or a TLS file that the plan has warned of.
 fn has_seen_all_hosts(plan: &Plan) -> bool {
-    let doubts = [Code::ResumingApply, Code::SettingsDifferFromFile, Code::RenewalLeftOut];
+    let doubts = [Code::SettingsDifferFromFile, Code::RenewalLeftOut];
     !plan.is_recovery()
         && !plan.findings.iter().any(|finding| finding.is_any_of(&doubts))
         && (plan.requires().prepare.is_empty() || plan.provisions_new_hosts())

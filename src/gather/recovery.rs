@@ -3,8 +3,8 @@
 use crate::base::finding::Finding;
 use crate::gather::lost_members;
 use crate::gather::planning::{plan_live, plan_recovery};
+use crate::live::backend::records::last_apply;
 use crate::live::backend::{Etcd, HostOperations};
-use crate::live::records::last_apply;
 use crate::model::evidence::recording::Recording;
 use crate::model::topology::{TopologyFile, check_policy};
 use crate::plan::Plan;

@@ -6,7 +6,7 @@ use crate::base::finding::Finding;
 use crate::diagnosis::{members_differ, rejected_writes};
 use crate::gather::look::{explain_silence, look};
 use crate::live::backend::Etcd;
-use crate::live::records::{installs, last_apply};
+use crate::live::backend::records::{installs, last_apply};
 use crate::model::cluster::observation::Observation;
 use crate::model::topology::Topology;
 use crate::report::ClusterStatus;

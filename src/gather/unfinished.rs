@@ -2,7 +2,7 @@
 
 use crate::gather::unfinished_starts;
 use crate::live::backend::Etcd;
-use crate::live::records::last_apply;
+use crate::live::backend::records::last_apply;
 use crate::model::evidence::settings_record::SettingsRecord;
 use crate::planner::unfinished::UnfinishedWork;
 

@@ -7,10 +7,12 @@
 //! ```
 //!
 //! Nothing below the boundary knows what comes next, or why it is asked. So the simulation runs every decision that a
-//! real command makes. `live/records/` builds etcdplan's records on the plain keys of [`Etcd`].
+//! real command makes. `live/backend/records/` builds etcdplan's records on the plain keys of [`Etcd`].
 
 pub(crate) mod host_operations;
 mod real;
+#[warn(clippy::wildcard_enum_match_arm, reason = "a forgotten case can cost a quorum")]
+pub(crate) mod records;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -25,7 +27,6 @@ use crate::base::url::{Url, Urls};
 use crate::base::version::Version;
 use crate::live::etcd::LockAttempt;
 use crate::live::journal::Fact;
-use crate::live::records::last_apply;
 use crate::model::cluster::action::Action;
 use crate::model::cluster::member::{ClusterId, MemberId, Name};
 use crate::model::cluster::observation::{LiveMember, Observation};
@@ -120,7 +121,9 @@ pub trait Etcd: Clock + Sized {
 
     /// Observes the cluster. A record of the last apply that is deferred on this machine counts as written.
     fn look(&self) -> impl Future<Output = Result<Observation, Vec<Finding>>> {
-        Box::pin(async { Ok(last_apply::with_deferred(self, self.ask_members().await?).await) })
+        Box::pin(async {
+            Ok(records::last_apply::with_deferred(self, self.ask_members().await?).await)
+        })
     }
 
     /// Returns what the members reported about their databases in the last observation.

@@ -33,8 +33,8 @@ impl Plan {
     pub(crate) fn paused_api_servers(&self) -> impl Iterator<Item = PausedApiServer<'_>> {
         let all = self.requires.api_servers.iter().chain(&self.requires.start_api_servers);
         all.filter_map(|(member, server)| {
-            let last = self.steps_of(member).last().map(|step| step.id);
-            let first = self.first_start_of_restored().map(|step| step.id);
+            let last = self.steps_of(member).last().map(|step| step.position);
+            let first = self.first_start_of_restored().map(|step| step.position);
             let first = first.or_else(|| self.stages.iter().position(|it| serves(it, member)));
             let starts_after = last.max(first)?;
             let host = self.topology.member(member)?.address();

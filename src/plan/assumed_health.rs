@@ -84,6 +84,20 @@ pub(super) fn caught_up(cluster: &mut ClusterModel) {
     behind.for_each(|member| member.health = Health::Healthy);
 }
 
+/// Marks the running voters as healthy in the outage that a step of this `member` has caused. They only wait for its start,
+/// and the plan's later steps find them with a leader.
+pub(super) fn only_waiting_for(member: &Name, cluster: &mut ClusterModel) {
+    cluster.disturbances.remove(&Disturbance::Election);
+    for (name, waiting) in &mut cluster.members {
+        if matches!(waiting.health, Health::Leaderless | Health::Isolated) {
+            waiting.health = Health::Healthy;
+        }
+        if cluster.leader.is_none() && waiting.role == Role::Voter && name != member {
+            cluster.leader = Some(name.clone());
+        }
+    }
+}
+
 /// Marks the cluster as having no quorum. Used for a rollback or `--destroy`, so that the rules of a recovery apply.
 pub(super) fn without_quorum(cluster: &mut ClusterModel) {
     cluster.leader = None;

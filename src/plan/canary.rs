@@ -78,7 +78,7 @@ impl Plan {
     /// Whether a step is for a member that had failed when the plan was made, or for the replacement of an unhealthy
     /// member. A lagging or unstarted member has not failed.
     pub(crate) fn is_repair(&self, step: &Step) -> bool {
-        if let Some(member) = step.member_id.and_then(|id| self.base.member(id)) {
+        if let Some(member) = step.member_id.and_then(|id| self.member(id)) {
             return !matches!(member.health, Health::Healthy | Health::Unstarted | Health::Behind);
         }
 
@@ -98,7 +98,7 @@ impl Plan {
 
         let before = start.member_id.and_then(|id| self.base.member(id));
 
-        let moves = self.steps_of(&entry.name).any(|step| step.op().moves_data());
+        let moves = self.moves(&entry.name);
         match before {
             Some(before) if !moves && before.health != Health::Unstarted => {
                 changes.insert(StartChange::Restart);

@@ -168,7 +168,7 @@ impl Plan {
                 }
             }
 
-            let live = step.member_id.and_then(|id| self.base.member(id));
+            let live = step.member_id.and_then(|id| self.member(id));
             let started = live.filter(|live| live.name.is_some());
             let Some((live, entry)) = started.zip(self.topology.member(member)) else { continue };
             if live.name.as_ref() != Some(member) {
@@ -231,7 +231,7 @@ impl Plan {
 ///
 /// A member that loses something is named by its id, because a new member may take its name. A step for the whole
 /// cluster names no member, because its member is the leader.
-fn effect(step: &Step) -> Option<String> {
+pub(crate) fn effect(step: &Step) -> Option<String> {
     let name = &step.action.member;
     let id = step.member_id.map_or_else(|| name.to_string(), |id| id.to_string());
     Some(match step.op() {

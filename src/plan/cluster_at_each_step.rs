@@ -3,10 +3,11 @@
 use std::sync::LazyLock;
 
 use crate::base::finding::{Code, Finding};
-use crate::model::cluster::member::Name;
+use crate::model::cluster::member::{Health, Name};
 use crate::model::cluster::model::{ClusterModel, is_same_process};
 use crate::model::cluster::observation::{LiveMember, Observation};
 use crate::model::cluster::op::Op;
+use crate::model::record::pending::CleanUp;
 use crate::plan::diff::Change;
 use crate::plan::step_safety::{NamedEvidence, judge};
 use crate::plan::{Plan, Step, assumed_health};
@@ -37,8 +38,22 @@ impl Plan {
 
     /// The model of the cluster that the plan was made for.
     pub(crate) fn base_model(&self) -> ClusterModel {
-        let mut cluster = self.model_of(&self.base);
+        self.before_first_step(self.model_of(&self.base))
+    }
+
+    /// Adds what a run waits for, and what earlier runs have left, to the model of the observed cluster.
+    fn before_first_step(&self, mut cluster: ClusterModel) -> ClusterModel {
         assumed_health::caught_up(&mut cluster);
+        if let Some(cause) = self.outage_of().and_then(|id| self.base.member(id)) {
+            assumed_health::only_waiting_for(&self.name(cause), &mut cluster);
+        }
+        cluster.has_backup = self.requires.continues.as_ref().is_some_and(|it| it.has_backup);
+        for CleanUp { removed, is_stopped, .. } in &self.requires.clean_ups {
+            let name = self.name(removed);
+            let may_run = !is_stopped && !matches!(removed.health, Health::Stopped | Health::Wiped);
+            cluster.leftover.extend(may_run.then(|| name.clone()));
+            cluster.uncleared.insert(name);
+        }
         cluster
     }
 
@@ -52,9 +67,9 @@ impl Plan {
         self.merge_warnings(warnings);
         self.append(step)?;
 
-        let id = self.steps.len();
-        if self.position(self.goal()) != Some(id) {
-            let message = format!("after step {id} the cluster matches an earlier stage");
+        if self.position(self.goal()) != Some(self.steps.len()) {
+            let number = self.finished_steps() + self.steps.len();
+            let message = format!("after step {number} the cluster matches an earlier stage");
             let help = "split the change into two files, and apply them one at a time";
             return Err(Code::PlanNotResumable.refusal(message).help(help).into());
         }
@@ -64,11 +79,12 @@ impl Plan {
     /// Appends a step without judging its safety. Fills in its number and voter counts, and records the resulting
     /// cluster as the next stage.
     pub(super) fn append(&mut self, step: Step) -> Result<(), Finding> {
-        let (id, cluster) = (self.steps.len() + 1, self.goal());
+        let (position, cluster) = (self.steps.len() + 1, self.goal());
+        let number = self.finished_steps() + position;
         let next = cluster.after(&step.action)?;
         let (before, after) = (cluster.standing(), next.standing());
         let lowest = cluster.lowest(&step.action, &next);
-        self.steps.push(Step { id, before, lowest, after, ..step });
+        self.steps.push(Step { number, position, before, lowest, after, ..step });
         self.stages.push(next);
         Ok(())
     }
@@ -99,6 +115,7 @@ impl Plan {
             };
             now.settled = before
                 .is_some_and(|before| is_same_process(before, member) || has_old_settings(before));
+            now.data_moved = self.begun_move_of(member.id).is_some_and(|it| it.is_copied);
         }
         cluster
     }
@@ -107,9 +124,7 @@ impl Plan {
 impl Plan {
     /// The cluster before the first step.
     pub(crate) fn first_stage(&self) -> ClusterModel {
-        let mut cluster = self.observed(&self.base);
-        assumed_health::caught_up(&mut cluster);
-        cluster
+        self.before_first_step(self.observed(&self.base))
     }
 
     /// The model of an observed cluster, in the form in which it can be compared with the stages.

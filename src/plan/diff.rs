@@ -16,12 +16,13 @@ use serde::{Deserialize, Serialize};
 use crate::base::finding::{Code, Finding};
 use crate::base::spelling::nearest;
 use crate::base::url::Url;
-use crate::model::cluster::member::{MemberId, Name, Role};
+use crate::model::cluster::member::{Health, MemberId, Name, Role};
 use crate::model::cluster::observation::{LiveMember, Machine, Observation};
+use crate::model::record::pending::PendingWork;
 use crate::model::topology::{DataPolicy, MemberSpec, Topology};
 use crate::plan::step_safety::{can_downgrade, goes_back, unreachable_version};
 
-use move_or_replace::{difference, refuse};
+use move_or_replace::{MOVES, difference, refuse};
 use pair::{Pairing, pair};
 
 /// The change to one member, or to two if one replaces the other.
@@ -69,6 +70,8 @@ pub enum ChangeKind {
     Upgrade,
     /// The member is restarted, or its host is rebooted. In a recovery, it starts on its own data or on restored data.
     Restart,
+    /// An earlier apply has removed the member, and its host is cleaned up.
+    CleanUp,
 }
 
 /// Restarts and replacements requested on the command line.
@@ -90,11 +93,24 @@ pub(crate) fn between(
     asked: &Requests,
     drifted: &BTreeSet<Name>,
 ) -> Result<Vec<Change>, Vec<Finding>> {
+    with_pending(topology, live, asked, drifted, &PendingWork::default())
+}
+
+/// Like [`between`], but also with the move and the clean-ups that an earlier apply has left `pending`.
+pub(crate) fn with_pending(
+    topology: &Topology,
+    live: &Observation,
+    asked: &Requests,
+    drifted: &BTreeSet<Name>,
+    pending: &PendingWork,
+) -> Result<Vec<Change>, Vec<Finding>> {
     let change =
         |kind: ChangeKind, reason, wanted: Option<&MemberSpec>, old: Option<&LiveMember>| {
             let entry = wanted.map(|spec| spec.name.clone());
             let member = match old {
-                Some(leaving) if kind.removes() => own_name(leaving, topology, live),
+                Some(leaving) if kind.removes() || kind == ChangeKind::CleanUp => {
+                    own_name(leaving, topology, live)
+                }
                 _ => entry.clone().unwrap_or_default(),
             };
             let member_id = old.map(|old| old.id);
@@ -110,8 +126,15 @@ pub(crate) fn between(
             DataPolicy::InPlace => Machine::Same,
             _ => live.machine_at(old, &wanted.peer_urls, &wanted.client_urls),
         };
-        let (kind, reason) = difference(wanted, old, topology, machine, asked, drifted);
-        match refuse(wanted, old, kind, machine) {
+        let (mut kind, mut reason) = difference(wanted, old, topology, machine, asked, drifted);
+        // A member that was stopped for its move looks dead, and may have its new peer URLs already.
+        let is_stopped_for_move = pending.moving.as_ref().is_some_and(|it| it.member == old.id)
+            && matches!(old.health, Health::Dead | Health::Unknown)
+            && !kind.removes();
+        if is_stopped_for_move {
+            (kind, reason) = (ChangeKind::Move, MOVES);
+        }
+        match refuse(wanted, old, kind, machine).filter(|_| !is_stopped_for_move) {
             Some(refusal) => refusals.push(refusal),
             None => refusals.extend(refuse_version(&wanted.name, old, topology, live)),
         }
@@ -137,6 +160,10 @@ pub(crate) fn between(
         }
         changes.push(change(kind, reason, wanted, old));
     }
+
+    let reason = "an unfinished apply has removed it";
+    let removed = pending.clean_ups.iter().map(|it| &it.removed);
+    changes.extend(removed.map(|old| change(ChangeKind::CleanUp, reason, None, Some(old))));
 
     refusals.extend(changes.iter().filter_map(|change| place_is_taken(change, topology, live)));
     changes.sort_by_key(|change| (change.entry.clone(), change.member.clone()));

@@ -68,9 +68,11 @@ impl Plan {
     /// Whether the step's member begins or resumes serving clients after it, so that the `afterStart` hook is due.
     pub(crate) fn puts_into_service(&self, step: &Step) -> bool {
         let (op, member) = (step.op(), &step.action.member);
-        let role = self.stages.get(step.id).and_then(|after| Some(after.members.get(member)?.role));
-        let is_promoted_later =
-            self.steps_of(member).any(|later| later.id > step.id && later.op() == &Op::Promote);
+        let role =
+            self.stages.get(step.position).and_then(|after| Some(after.members.get(member)?.role));
+        let is_promoted_later = self
+            .steps_of(member)
+            .any(|later| later.position > step.position && later.op() == &Op::Promote);
         let serves = role == Some(Role::Voter) || (step.member_id.is_some() && !is_promoted_later);
         serves && (op.starts() || matches!(op, Op::Promote | Op::Defragment { .. }))
     }

@@ -94,7 +94,7 @@ fn of_start(plan: &Plan, step: &Step) -> Option<Finding> {
     let name = &entry.name;
     let narrowed = with_addresses(entry.clone(), plan);
     let listeners = || guessed.iter().flat_map(|traffic| traffic.listeners_in_file(&narrowed));
-    let own = step.member_id.and_then(|id| plan.base.member(id)).filter(|it| it.name.is_some());
+    let own = step.member_id.and_then(|id| plan.member(id)).filter(|it| it.name.is_some());
     if listeners().any(Url::is_wildcard) {
         if own.or(former_self(&entry, plan)).is_some() {
             return Some(would_widen(name));

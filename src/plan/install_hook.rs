@@ -4,10 +4,9 @@
 //! does not run the wanted version, or if its host may have another.
 
 use crate::base::version::Version;
-use crate::model::cluster::member::{Health, Name};
+use crate::model::cluster::member::Health;
 use crate::plan::Plan;
 use crate::plan::Step;
-use crate::plan::diff::ChangeKind;
 use crate::plan::job::Job;
 
 impl Plan {
@@ -18,7 +17,7 @@ impl Plan {
         }
 
         let wanted = step.op().started_version(self.topology.cluster.version)?;
-        let existing = step.member_id.and_then(|id| self.base.member(id));
+        let existing = step.member_id.and_then(|id| self.member(id));
         let may_change = existing.is_some_and(|member| {
             // A person has provided the etcd for a new member, and for one that moves to another host.
             let arrives = member.health == Health::Unstarted || self.moves(&step.action.member);
@@ -29,14 +28,14 @@ impl Plan {
 
     /// Whether the run installs the etcd binary for this job, so that it cannot be checked before the first step.
     pub fn awaits_install(&self, job: &Job) -> bool {
-        let step = self.steps.iter().find(|step| Some(step.id) == job.step);
+        let step = self.steps.iter().find(|step| Some(step.number) == job.step);
         step.is_some_and(|step| self.version_to_install(step).is_some())
     }
 
     /// For a step that downgrades, returns the version that is installed again if the older one fails.
     pub(crate) fn version_to_put_back(&self, step: &Step) -> Option<Version> {
         let older = self.version_to_install(step)?;
-        let newer = match self.base.member(step.member_id?)?.version {
+        let newer = match self.member(step.member_id?)?.version {
             Some(running) => running,
             // A member that an earlier attempt at the downgrade has left down does not say what it ran.
             None if self.is_downgrading() => {
@@ -52,11 +51,5 @@ impl Plan {
         let facts =
             self.sites().and_then(|sites| sites.of_entry(&step.action.member)?.facts().ok());
         self.installs_releases() && facts.is_some_and(|facts| !self.installs_release_on(facts))
-    }
-
-    fn moves(&self, member: &Name) -> bool {
-        self.changes
-            .iter()
-            .any(|change| change.member == *member && change.kind == ChangeKind::Move)
     }
 }

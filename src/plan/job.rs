@@ -115,13 +115,13 @@ impl Job {
             is_there && plan.base.member(live.id).is_none()
         };
         let listed = match step.member_id {
-            Some(id) => live.member(id).or_else(|| plan.base.member(id)),
+            Some(id) => live.member(id).or_else(|| plan.member(id)),
             None => live.members.iter().find(joined),
         };
 
         let job = Self {
             plan: Some(plan.plan_id.clone()),
-            step: Some(step.id),
+            step: Some(step.number),
             member: member.clone(),
             op: step.op().without_reboot(),
             at,
@@ -143,8 +143,11 @@ impl Job {
             approval: Approval::default(),
         };
 
-        let restores =
-            plan.steps.iter().take(step.id).filter(|earlier| earlier.action.member == *member);
+        let restores = plan
+            .steps
+            .iter()
+            .take(step.position)
+            .filter(|earlier| earlier.action.member == *member);
         Some(restores.fold(job, |job, step| job.restored(step.op())))
     }
 
@@ -162,7 +165,8 @@ impl Job {
         let is_move = |step: &&Step| step.op().moves_data();
         let step = plan.steps_of(&action.member).find(is_move)?;
         let job = Self::for_step(plan, step, live)?.with_op(action.op.clone());
-        let before = plan.base.member(step.member_id?)?;
+        let on_hosts = plan.members_on_hosts();
+        let before = on_hosts.member(step.member_id?)?;
         let entry = job.entry.as_ref();
         let entry = entry.map(|entry| entry.before_move(before, job.place(), &plan.topology));
         let entry = entry.map(|entry| with_addresses(entry, plan));
@@ -187,7 +191,7 @@ impl Job {
 
         Self {
             plan: Some(plan.plan_id.clone()),
-            step: step.map(|step| step.id),
+            step: step.map(|step| step.number),
             live: Some(member.clone()),
             entry,
             members: listed_members(plan, live),

@@ -134,7 +134,7 @@ pub(crate) fn warnings(plan: &Plan) -> Vec<Finding> {
     let mut warnings = Vec::new();
     for step in plan.steps.iter().filter(|it| it.op().applies_settings() && !driver.probes_hosts) {
         let Some(entry) = plan.topology.member(&step.action.member) else { continue };
-        let live = step.member_id.and_then(|id| plan.base.member(id));
+        let live = step.member_id.and_then(|id| plan.member(id));
         let changes = plan.changed_settings(step);
 
         for traffic in Traffic::BOTH {

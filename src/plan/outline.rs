@@ -35,7 +35,7 @@ pub(crate) fn outline_without(plan: &Plan, skipped: &BTreeSet<Name>) -> String {
 
     let mut parts = Vec::<(&str, BTreeSet<String>)>::new();
     for step in &plan.steps {
-        let live = step.member_id.and_then(|id| plan.base.member(id));
+        let live = step.member_id.and_then(|id| plan.member(id));
         let has =
             |kind: fn(&Op) -> bool| plan.steps_of(&step.action.member).any(|it| kind(it.op()));
         let name = live

@@ -251,7 +251,8 @@ impl Plan {
 
         let moved = self.streamed_move(&action.member)?;
         let Op::MoveData { to, .. } = moved.op() else { return None };
-        let comes_first = self.steps.iter().take(moved.id - 1).any(|step| step.action == *action);
+        let comes_first =
+            self.steps.iter().take(moved.position - 1).any(|step| step.action == *action);
         let health = live.member(moved.member_id?)?.health;
         (comes_first && health.may_run() && health != Health::Unknown).then_some(&to.host)
     }

@@ -29,16 +29,18 @@ impl Plan {
             return false;
         }
 
-        for earlier in self.steps_of(&step.action.member).filter(|it| it.id < step.id) {
+        if self.moves(&step.action.member) {
+            return true;
+        }
+
+        for earlier in self.steps_of(&step.action.member).filter(|it| it.position < step.position) {
             match earlier.op() {
-                Op::MoveData { .. } | Op::Restore { from: Origin::Backup { .. }, .. } => {
-                    return true;
-                }
+                Op::Restore { from: Origin::Backup { .. }, .. } => return true,
                 Op::Restore { from: Origin::Log, .. } | Op::ForceNewCluster { .. } => return false,
                 _ => {}
             }
         }
-        step.member_id.and_then(|id| self.base.member(id)).is_none_or(|live| live.name.is_none())
+        step.member_id.and_then(|id| self.member(id)).is_none_or(|live| live.name.is_none())
     }
 
     /// Whether the host of this member may be prepared.
@@ -54,18 +56,18 @@ impl Plan {
 
     /// The starts whose hosts are prepared just before `step`.
     pub(crate) fn prepared_before(&self, step: &Step) -> impl Iterator<Item = &Step> {
-        let id = step.id;
+        let id = step.position;
         self.starts_to_prepare().filter(move |start| self.step_after_prepare(start) == id)
     }
 
-    /// Returns the number of the step that needs the host of `start` to be prepared.
+    /// Returns the position of the step that needs the host of `start` to be prepared.
     ///
     /// That is the first step, so that a failure changes nothing. But an outage must not wait for an installer, so a
     /// member that joins a recovered cluster is prepared just before it is added.
     pub(crate) fn step_after_prepare(&self, start: &Step) -> usize {
         let mut own = self.steps_of(&start.action.member);
         match own.find(|step| matches!(step.op(), Op::AddLearner { .. })) {
-            Some(add) if self.purpose() == PlanPurpose::Recovery => add.id,
+            Some(add) if self.purpose() == PlanPurpose::Recovery => add.position,
             _ => 1,
         }
     }
@@ -130,7 +132,7 @@ impl Plan {
         live: &Observation,
         hosts: Option<&MemberSites>,
     ) -> Option<HookCall> {
-        let job = Job::all(self).into_iter().find(|job| job.step == Some(start.id))?;
+        let job = Job::all(self).into_iter().find(|job| job.step == Some(start.number))?;
         let entry = job.entry.as_ref()?;
         let model = hosts
             .and_then(|hosts| SettingsSource::choose(entry, &self.topology, &self.base, hosts));

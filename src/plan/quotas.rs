@@ -94,7 +94,7 @@ impl Plan {
     ///
     /// Such a member lowers the cluster's quota if it gets less than a peer has.
     pub(super) fn takes_quota_of_peers(&self, step: &Step) -> bool {
-        let member = step.member_id.and_then(|id| self.base.member(id));
+        let member = step.member_id.and_then(|id| self.member(id));
         self.is_recovery() || member.is_none_or(|member| member.name.is_none())
     }
 

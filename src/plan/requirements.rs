@@ -16,17 +16,19 @@ use crate::model::evidence::recorded_secrets::Redact as _;
 use crate::model::evidence::settings_record::SettingsBase;
 use crate::model::evidence::silence::Silence;
 use crate::model::record::intent::{Intent, Restarted, is_upkeep};
+use crate::model::record::pending::{BegunMove, CleanUp};
 use crate::model::topology::{
     Client, ClientFiles, Hooks, OnFailedJoin, Policy, SecretDigests, SshAccess,
 };
 use crate::plan::Plan;
 use crate::plan::caveats::Caveat;
+use crate::plan::continuation::{Continuation, Pause};
 use crate::plan::purpose::PlanPurpose;
 
 /// The features that a program must support to apply the plan. It must refuse a plan with a requirement that it does
 /// not know.
 // Each field is left out at its default, so that a new one changes no other plan.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub(crate) struct Requirements {
     /// Stop and remove a learner that does not start or catch up in time: `policy.onFailedJoin: remove`.
@@ -124,6 +126,18 @@ pub(crate) struct Requirements {
     /// After the last step, these private keys are deleted on the hosts that members have left.
     #[serde(skip_serializing_if = "json::is_default")]
     pub(crate) delete_keys: Vec<KeyDeletion>,
+    /// The plan is the rest of a change that an earlier apply has begun.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) continues: Option<Continuation>,
+    /// The members that an earlier apply has removed, and whose hosts the steps clean up.
+    #[serde(skip_serializing_if = "json::is_default")]
+    pub(crate) clean_ups: Vec<CleanUp>,
+    /// The move that an earlier apply has begun, and that the steps finish.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) moving: Option<BegunMove>,
+    /// Where the `--until` of an earlier apply stops, if it is given again.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) pause: Option<Pause>,
 }
 
 /// On which hosts the defaults of a new cluster apply.
@@ -317,6 +331,11 @@ impl Plan {
             undo: None,
             continued_recovery: None,
             delete_keys: self.key_deletions().to_vec(),
+            removed: self.requires.clean_ups.iter().map(|it| it.removed.clone()).collect(),
+            cleaned_up: None,
+            restart: None,
+            defragmented: BTreeMap::new(),
+            until: None,
         }
     }
 }
@@ -332,7 +351,7 @@ impl Requirements {
             _ if is_upkeep(plan.steps.iter().map(|step| &step.action)) => PlanPurpose::Upkeep,
             _ => PlanPurpose::Change,
         };
-        purpose.for_cluster(&plan.base)
+        plan.purpose_for(purpose)
     }
 
     pub(super) fn format_version(&self) -> &'static str {

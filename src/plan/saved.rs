@@ -103,7 +103,7 @@ impl Plan {
             let Some(id) = change.member_id else { return true };
             let entry = self.topology.member(&change.member);
             // In a recovery, a disk may show a former member.
-            self.base.member(id).map_or(self.is_recovery(), |live| {
+            self.member(id).map_or(self.is_recovery(), |live| {
                 live.name.as_ref() == Some(&change.member)
                     || id.to_string() == *change.member
                     || entry.is_some_and(|entry| fits(entry, live))

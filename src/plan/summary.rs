@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::model::cluster::member::Name;
 use crate::model::cluster::op::Op;
 use crate::model::topology::Cluster;
+use crate::plan::diff::ChangeKind;
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::{Performer, Plan, Step, Summary};
 
@@ -97,6 +98,8 @@ impl<'p> AffectedMembers<'p> {
         changing.extend(plan.tls_writes().iter().map(|write| &write.member));
         changing.extend(plan.joint_restarts());
         changing.extend(plan.key_deletions().iter().map(|deletion| &deletion.member));
+        let clean_ups = plan.changes.iter().filter(|change| change.kind == ChangeKind::CleanUp);
+        leaving.extend(clean_ups.map(|change| &change.member).filter(|it| changing.contains(it)));
         if purpose == PlanPurpose::Bootstrap {
             joining.extend(plan.steps.first().map(|start| &start.action.member));
         }

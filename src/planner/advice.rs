@@ -56,7 +56,7 @@ pub(crate) fn make_with_advice(
 
 /// Checks the hints of a plan's refusals, on the evidence that the plan was made from.
 pub(super) fn with_checked_hints(plan: Plan, planner: Planner<'_>) -> Plan {
-    let Planner { file, recording, request, situation } = planner;
+    let Planner { file, recording, request, situation, .. } = planner;
     if plan.applyable || matches!(situation, Situation::Bootstrap | Situation::Destroy) {
         return plan;
     }

@@ -1,166 +1,196 @@
-//! Planning from a file while an apply has not finished: the same command continues the same change.
+//! What an unfinished apply means for a new plan: whether the command continues its change, and which work is pending.
 //!
-//! Planning is a pure function, so the file and the cluster in the recorded [`Intent`] reproduce the interrupted plan.
-//! A run then finds its position in that plan, as it does in a saved plan.
+//! The plan is always made for the cluster as it is now. The same file and flags continue the change, and any others end
+//! it. A clean-up, a move that has begun, and the restart after a new peer URL stay pending either way.
 
-mod interrupted_plan;
-pub(super) mod manual_restarts;
-mod repeated_replace;
-mod work_left;
+mod flags;
+mod notices;
 
-use crate::base::finding::Finding;
-use crate::model::cluster::action::Action;
-use crate::model::cluster::member::Health;
-use crate::model::cluster::observation::LiveMember;
-use crate::model::evidence::recording::Recording;
-use crate::model::record::intent::{Intent, Restarted};
-use crate::model::topology::Topology;
-use crate::plan::diff::pair::{as_member, fits};
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::model::cluster::member::{Health, MemberId, Name};
+use crate::model::cluster::observation::{LiveMember, Observation};
+use crate::model::cluster::op::Op;
+use crate::model::record::intent::Intent;
+use crate::model::record::pending::{PendingRestart, PendingWork, RestartCause, RestartState};
+use crate::model::topology::{MemberSpec, Topology};
+use crate::plan::Step;
+use crate::plan::change_id::effect;
+use crate::plan::continuation::{Continuation, Pause};
+use crate::plan::diff::pair::kept;
 use crate::planner::draft::PlanDraft;
-use crate::planner::inputs::{BegunRestarts, Planner};
-use crate::planner::request::ChangeRequest;
+use crate::planner::inputs::Planner;
+use crate::planner::open_change::OpenChange;
+use crate::planner::progress::done::earlier_restarts::ProcessComparison;
+use crate::planner::progress::still_pending::{behind_alarm, still_pending};
+use crate::planner::situation::Situation;
 
-use interrupted_plan::{InterruptedPlan, is_bootstrap};
-use work_left::work_left;
+pub(super) use notices::add_notices;
 
-/// What a plan means for the unfinished apply, with the finding that says so.
-pub(super) enum EarlierApply {
-    IsContinued(Finding),
-    /// The plan is a new one, and leaves out some work of that apply.
-    HasWorkLeft(Finding),
-}
+/// Finds out what the unfinished apply, if there is one, means for the request.
+pub(super) fn open_change(planner: Planner<'_>) -> OpenChange {
+    let Planner { file, recording, request, situation, .. } = planner;
+    let (live, evidence) = (&recording.live, &recording.evidence);
+    let mut open = OpenChange::default();
 
-/// Plans the operator's file for a cluster, with these flags.
-type DraftFor<'a> = dyn Fn(&Recording, &ChangeRequest, Option<&BegunRestarts>) -> PlanDraft + 'a;
+    if let Some(intent) = &evidence.intent {
+        // Hosts that were read only for the checks of `apply` do not count, so that `plan` shows the same steps.
+        let hosts = evidence.hosts.as_ref().filter(|_| request.drift.reads_hosts());
+        let seen = ProcessComparison::with_hosts(intent, file, live, evidence, hosts);
+        let remaining = intent.remaining(live, &seen);
+        open.has_steps_left = !remaining.is_empty();
+        let is_backup = |op: &Op| matches!(op, Op::Backup { .. });
+        open.has_backup = intent.steps.iter().any(|it| is_backup(it.op()))
+            && !remaining.iter().any(|it| is_backup(it.action.op()));
 
-/// Returns the interrupted plan if the operator asks for the same change, and otherwise a new one.
-pub(super) fn choose(
-    planner: Planner<'_>,
-    asked: &ChangeRequest,
-    draft_for: &DraftFor<'_>,
-) -> (PlanDraft, Option<EarlierApply>) {
-    // A repeated `--replace` spares a new member, unless the plan is then refused: replacing it may be the remedy.
-    let spared = repeated_replace::without_effect(planner.file, planner.recording);
-    if let Some(sparing) = asked.without_replacing(&spared) {
-        let (draft, earlier) = interrupted_or_new(planner, &sparing, draft_for);
-        if !draft.is_refused() {
-            return (draft, earlier);
+        if let Situation::Upkeep(asked) = situation {
+            open.is_continued = flags::is_same_upkeep(intent, &remaining, asked);
+        } else if let Some(asked) = situation.change() {
+            open.pending = still_pending(intent, file, recording, &seen);
+            let (rest, is_continued) = flags::resolve(intent, &open.pending, asked, file, live);
+            (open.flags, open.is_continued) = (Some(rest), is_continued);
+            let may_stop_writes = request.allow_outage || file.policy.allow_outage;
+            if is_continued {
+                open.joined_with_old_version = joined_with_old_version(intent, file, live);
+            }
+            open.outage_of =
+                cause_of_outage(&open.pending, live).filter(|_| is_continued && may_stop_writes);
         }
     }
-    interrupted_or_new(planner, asked, draft_for)
+
+    if let Some(asked) = situation.change().filter(|_| open.pending.clean_ups.is_empty()) {
+        open.pending.clean_ups.extend(behind_alarm(file, recording, &asked.members.replace));
+    }
+    // The quorum comes first, and the record stays as it is until then.
+    if !live.standing().has_quorum() && open.outage_of.is_none() {
+        open.pending.clean_ups.clear();
+        open.is_continued &= !matches!(situation, Situation::StartInOutage(_));
+    }
+    open
 }
 
-/// Chooses between the interrupted plan and a new one. The first reason that applies decides.
-fn interrupted_or_new(
-    Planner { recording: now, request, .. }: Planner<'_>,
-    asked: &ChangeRequest,
-    draft_for: &DraftFor<'_>,
-) -> (PlanDraft, Option<EarlierApply>) {
-    let new = draft_for(now, asked, None);
-    let implied = intent_behind_alarm(now, &new.topology, asked, draft_for);
-    let Some(intent) = implied.as_ref().or(now.evidence.intent.as_ref()) else {
-        return (new, None);
+/// Returns the members that have joined during an upgrade, with the etcd that their host had.
+fn joined_with_old_version(
+    intent: &Intent,
+    file: &Topology,
+    live: &Observation,
+) -> BTreeSet<MemberId> {
+    let is_outdated = |member: &&LiveMember| {
+        member.version.zip(file.cluster.version).is_some_and(|(runs, wanted)| runs != wanted)
     };
-
-    let seen = manual_restarts::compare(intent, &new.topology, now, request.drift);
-    let instead = |draft: PlanDraft| {
-        let left = work_left(&draft, intent, now, &seen);
-        (draft, left.map(EarlierApply::HasWorkLeft))
-    };
-    let resume = |interrupted: InterruptedPlan| {
-        let notice = interrupted.notice(&now.live);
-        (interrupted.plan, Some(EarlierApply::IsContinued(notice)))
-    };
-
-    // Reboots have a record of their own, by which a new plan leaves out those that are done.
-    if asked.reboots || !intent.reboots.0.is_empty() {
-        return instead(new);
-    }
-    // The operator asks for a different change, or the cluster no longer fits the interrupted plan.
-    let Some(interrupted) = InterruptedPlan::rebuild(intent, now, &new.topology, asked, draft_for)
-    else {
-        // Even so, a repeated `--replace` must not remove the new member too.
-        let left = asked.without_replacing(&repeated_replace::done(&new.topology, now));
-        return instead(left.map_or(new, |left| draft_for(now, &left, None)));
-    };
-    // The interrupted plan would only wait for the lock. A new plan says how to regain the quorum.
-    if now.live.leader.is_none() && interrupted.needs_leader() {
-        return instead(new);
-    }
-    // A new plan would not know the old host of the member.
-    if interrupted.is_between_hosts() {
-        return resume(interrupted);
-    }
-
-    // A new plan would take `--replace` to mean the new member.
-    if !asked.members.replace.is_empty() && interrupted.has_begun() {
-        let left = asked.without_replacing(&interrupted.new_members());
-        let rest = left.map_or(new, |left| draft_for(now, &left, None));
-        let is_all_done = interrupted.is_done() && !rest.is_refused();
-        if is_all_done || interrupted.has_unrecorded_start(&rest, asked) {
-            return instead(rest);
-        }
-        return resume(interrupted);
-    }
-
-    // With the same steps, a new plan is better: it shows the cluster as it is now.
-    if !new.is_refused() && interrupted.has_same_rest_as(&new) {
-        return (new, None);
-    }
-    // The interrupted plan would repeat the restarts that are over a day old, although nothing asks for them any more.
-    let is_work_left = || intent.remaining(&now.live, &seen).iter().any(|it| is_work(it.action));
-    if !new.is_refused() && new.steps.is_empty() && !is_work_left() {
-        return (new, None);
-    }
-    // A bootstrap lists no members, so its checks would report those that have joined as removed. A plan without steps
-    // has only written files, and the hosts show which are left.
-    if is_bootstrap(&interrupted.plan) || interrupted.plan.steps.is_empty() {
-        return instead(new);
-    }
-    // The interrupted plan would repeat the restarts that someone has done manually.
-    if let Some(rest) = manual_restarts::plan_the_rest(intent, now, &seen, asked, draft_for) {
-        return (rest, None);
-    }
-    // Members have failed or come back, so the old order may no longer be safe.
-    if interrupted.needs_other_order() {
-        return instead(draft_for(now, &interrupted.with_restarts_left(asked), None));
-    }
-    // The interrupted plan would revert settings that the hosts have contradicted since. A new member has no reverts.
-    let mut corrected = new.settings_base().into_iter().flat_map(|base| &base.corrected);
-    let is_contradicted = corrected.any(|id| interrupted.plan.base.member(*id).is_some());
-    // The alarm would keep the interrupted plan from ever being recorded as finished.
-    let must_disarm = !new.is_refused() && new.disarms_corruption();
-    if is_contradicted || must_disarm || interrupted.has_unrecorded_start(&new, asked) {
-        return instead(new);
-    }
-
-    resume(interrupted)
+    let is_upgrade = intent.base.members.iter().any(|old| is_outdated(&old));
+    let joined = live.members.iter().filter(|it| is_upgrade && intent.base.member(it.id).is_none());
+    joined.filter(is_outdated).map(|member| member.id).collect()
 }
 
-/// Returns the intent of an apply that removed a corrupt member for `--replace`. The CORRUPT alarm kept that apply from
-/// recording it, but the alarm itself identifies the member.
-fn intent_behind_alarm(
-    now: &Recording,
-    topology: &Topology,
-    asked: &ChangeRequest,
-    draft_for: &DraftFor<'_>,
-) -> Option<Intent> {
-    let [id] = Vec::from_iter(&now.evidence.removed_corrupt)[..] else { return None };
-    let [name] = Vec::from_iter(&asked.members.replace)[..] else { return None };
-    let entry = topology
-        .member(name)
-        .filter(|entry| !now.live.members.iter().any(|member| fits(entry, member)))?;
+/// Returns the member whose step has suspended the quorum of one or two voters, if nothing else is wrong with them.
+fn cause_of_outage(pending: &PendingWork, live: &Observation) -> Option<MemberId> {
+    let is_begun = |restart: &PendingRestart| {
+        restart.state == RestartState::Begun || restart.cause == RestartCause::PeerUrls
+    };
+    let is_at_work = |voter: &&LiveMember| {
+        pending.moving.as_ref().is_some_and(|it| it.member == voter.id)
+            || pending.restarts.get(&voter.id).is_some_and(is_begun)
+    };
+    let only_waits = |voter: &LiveMember| {
+        matches!(voter.health, Health::Healthy | Health::Leaderless | Health::Isolated)
+    };
 
-    let mut then = Recording::from(now.live.clone());
-    let corrupt = LiveMember { role: entry.role, health: Health::Corrupt, ..as_member(entry, *id) };
-    then.live.members.push(corrupt);
-    then.live.members.sort_by_key(|member| member.id);
-    then.evidence.settings = now.evidence.settings.clone();
-    then.evidence.originals = now.evidence.originals.clone();
-    Some(draft_for(&then, asked, None).intent(Restarted::default()))
+    let cause = live.voters().filter(is_at_work).min_by_key(|voter| only_waits(voter))?;
+    let is_planned = !live.standing().has_quorum()
+        && live.voters().count() <= 2
+        && live.voters().all(|voter| voter.id == cause.id || only_waits(voter));
+    is_planned.then_some(cause.id)
 }
 
-/// Whether a step changes a member or the cluster version. Leadership moves whenever a step needs it.
-fn is_work(step: &Action) -> bool {
-    !step.op().is_upkeep() || step.op().controls_downgrade()
+/// Puts into a draft what the steps are planned from, besides the file and the cluster.
+pub(super) fn require(draft: &mut PlanDraft, planner: Planner<'_>, keeps_to_review: bool) {
+    let Some(open) = planner.open else { return };
+    draft.requires.clean_ups.clone_from(&open.pending.clean_ups);
+    draft.requires.moving.clone_from(&open.pending.moving);
+
+    let intent = planner.recording.evidence.intent.as_ref().filter(|_| open.is_continued);
+    draft.requires.continues = intent.map(|intent| Continuation {
+        finished_steps: 0,
+        scopes: intent.scopes.clone(),
+        has_backup: open.has_backup,
+        outage_of: open.outage_of,
+        keeps_to_review,
+    });
+}
+
+/// Returns the members that must restart although they may look done, each with the reason. The file, the record and the
+/// hosts show all other restarts, unless a member is down.
+pub(super) fn restarts(planner: Planner<'_>) -> BTreeMap<Name, &'static str> {
+    let Some(open) = planner.open else { return BTreeMap::new() };
+    let live = &planner.recording.live;
+    let is_degraded = live.down().next().is_some();
+
+    let reason = |member: &LiveMember| {
+        let PendingRestart { cause, state, .. } = *open.pending.restarts.get(&member.id)?;
+        let (is_due, reason) = match cause {
+            RestartCause::Flag => return None,
+            RestartCause::File => (
+                open.is_continued && (state == RestartState::Begun || is_degraded),
+                "the unfinished apply has yet to restart it",
+            ),
+            RestartCause::PeerUrls => (
+                open.is_continued || member.health.may_run(),
+                "it has not started with its new peer URLs",
+            ),
+        };
+        let is_useful = state != RestartState::Needless && member.health != Health::Corrupt;
+        (is_due && is_useful).then_some(reason)
+    };
+    let members = kept(planner.file, live).into_iter();
+    members.filter_map(|(entry, member)| Some((entry.name.clone(), reason(member)?))).collect()
+}
+
+/// Returns the members whose restart a killed run may have sent. They go first, in the order of that run.
+pub(super) fn begun_restarts(planner: Planner<'_>) -> Vec<Name> {
+    let Some(open) = planner.open.filter(|open| open.is_continued) else { return Vec::new() };
+    let members = kept(planner.file, &planner.recording.live);
+    let begun = |(entry, member): (&MemberSpec, &LiveMember)| {
+        let restart = open.pending.restarts.get(&member.id)?;
+        (restart.state == RestartState::Begun).then(|| (restart.turn, entry.name.clone()))
+    };
+    let in_turn: BTreeMap<_, _> = members.into_iter().filter_map(begun).collect();
+    in_turn.into_values().collect()
+}
+
+/// Returns the members that the change restarts, if the plan continues it.
+pub(super) fn reviewed_restarts(planner: Planner<'_>) -> Option<BTreeSet<Name>> {
+    planner.open.filter(|open| open.is_continued)?;
+    planner.situation.change()?;
+    planner.recording.evidence.intent.as_ref().map(Intent::restarts)
+}
+
+/// Lets the numbers of `steps` go on from the finished ones.
+pub(super) fn number_on(draft: &mut PlanDraft, steps: &mut [Step], intent: &Intent) {
+    // To remove a member that the change has added is another change.
+    let undoes_a_join = draft.changes.iter().any(|change| {
+        change.kind.removes() && change.member_id.is_some_and(|id| intent.base.member(id).is_none())
+    });
+    draft.requires.continues.take_if(|_| undoes_a_join);
+    let Some(continuation) = &mut draft.requires.continues else { return };
+
+    let actions: Vec<_> = steps.iter().map(|step| step.action.as_saved()).collect();
+    continuation.finished_steps = intent.finished_before(&actions).len();
+    for dependency in steps.iter_mut().flat_map(|step| &mut step.depends_on) {
+        dependency.step += continuation.finished_steps;
+    }
+}
+
+/// Finds the step at which an earlier `--until` has meant to pause, if the plan has any step of that apply.
+pub(super) fn pause(draft: &PlanDraft, intent: &Intent) -> Option<Pause> {
+    let until = intent.until.as_ref()?;
+    draft.steps.iter().find(|step| intent.has_step_like(&step.action))?;
+
+    // Leadership moves only for the step after it.
+    let allowed = draft
+        .steps
+        .iter()
+        .take_while(|step| effect(step).is_none_or(|it| until.effects.contains(&it)));
+    let last = allowed.filter(|step| effect(step).is_some()).last();
+    Some(Pause { until: until.step, after_steps: last.map_or(0, |step| step.position) })
 }

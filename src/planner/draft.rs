@@ -10,6 +10,7 @@ use crate::model::evidence::secret_values;
 use crate::model::evidence::v2::WITHOUT_V2;
 use crate::model::topology::TopologyFile;
 use crate::plan::caveats::Caveat;
+use crate::plan::diff::ChangeKind;
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::requirements::{RebootMethod, Requirements};
 use crate::plan::step_safety::{Limits, missed_floor};
@@ -66,7 +67,7 @@ impl PlanDraft {
 
     /// A plan without steps, with the permissions and requirements that follow from the flags.
     pub(super) fn for_situation(planner: Planner<'_>) -> Self {
-        let Planner { file, recording, request, situation } = planner;
+        let Planner { file, recording, request, situation, .. } = planner;
         let is_bootstrap = matches!(situation, Situation::Bootstrap);
         let reboots = situation.change().is_some_and(|asked| asked.reboots);
 
@@ -119,6 +120,9 @@ impl PlanDraft {
 
     /// Drops all steps, and puts the refusals before the other findings.
     pub(super) fn refuse(&mut self, refusals: Vec<Finding>) {
+        let requires = &mut self.requires;
+        (requires.continues, requires.moving, requires.clean_ups) = Default::default();
+        self.changes.retain(|change| change.kind != ChangeKind::CleanUp);
         self.begin(PlanPurpose::Change);
         self.findings.splice(0..0, refusals);
     }
@@ -181,7 +185,7 @@ impl PlanDraft {
 
     /// Sets the purpose, clears the steps, and resets the first stage, which depends on the purpose.
     pub(super) fn begin(&mut self, purpose: PlanPurpose) {
-        self.purpose = purpose.for_cluster(&self.base);
+        self.purpose = self.purpose_for(purpose);
         self.steps.clear();
         self.stages = vec![self.first_stage()];
     }

@@ -1,12 +1,10 @@
 //! The inputs of a plan. `make.rs` chooses its scope, and `stages.rs` builds it.
 
-use std::collections::BTreeSet;
-
-use crate::model::cluster::member::Name;
 use crate::model::evidence::recording::Recording;
 use crate::model::topology::TopologyFile;
 use crate::planner::drift::on_hosts::HostComparison;
-use crate::planner::request::{ChangeRequest, PlanRequest};
+use crate::planner::open_change::OpenChange;
+use crate::planner::request::PlanRequest;
 use crate::planner::situation::Situation;
 
 /// What is asked, and the evidence that it is planned from.
@@ -16,6 +14,7 @@ pub(crate) struct Planner<'a> {
     pub recording: &'a Recording,
     pub request: &'a PlanRequest,
     pub situation: Situation<'a>,
+    pub(super) open: Option<&'a OpenChange>,
 }
 
 /// How much of the request a plan covers.
@@ -25,14 +24,14 @@ pub(super) struct PlanScope<'a> {
     pub drift: &'a HostComparison,
     /// Whether no member is restarted for its settings alone.
     pub only_repairs: bool,
+    /// Whether optional work is left out, unless the review of the open change has covered it.
+    pub keeps_to_review: bool,
 }
 
-/// The restarts of an interrupted apply, for rebuilding its plan from the same file. The hosts have changed since, and
-/// no longer show them.
-pub(crate) struct BegunRestarts {
-    pub members: BTreeSet<Name>,
-    /// All members with a step, in the order of their steps.
-    pub order: Vec<Name>,
+impl<'a> PlanScope<'a> {
+    pub(super) const fn whole(drift: &'a HostComparison) -> Self {
+        Self { drift, only_repairs: false, keeps_to_review: false }
+    }
 }
 
 impl<'a> Planner<'a> {
@@ -42,16 +41,18 @@ impl<'a> Planner<'a> {
         request: &'a PlanRequest,
     ) -> Self {
         let situation = Situation::of(request, recording);
-        Self { file, recording, request, situation }
+        Self { file, recording, request, situation, open: None }
     }
 
-    /// Returns the planner for a variant of this change: with adapted flags, or for the cluster as it was earlier. Only
-    /// the operator's own flags make it a start in an outage.
-    pub(super) fn for_change(self, recording: &'a Recording, asked: &'a ChangeRequest) -> Self {
-        let situation = match Situation::of(self.request, recording) {
-            start @ Situation::StartInOutage(_) => start,
-            _ => Situation::Change(asked),
+    /// Returns the planner that knows of an unfinished apply, and leaves out the members that it is done with.
+    pub(super) fn after(self, open: &'a OpenChange) -> Self {
+        let situation = match (self.situation, &open.flags) {
+            (Situation::Change(_), Some(rest)) => Situation::Change(rest),
+            (Situation::StartInOutage(_), Some(rest)) if open.outage_of.is_some() => {
+                Situation::Change(rest)
+            }
+            (situation, _) => situation,
         };
-        Self { recording, situation, ..self }
+        Self { situation, open: Some(open), ..self }
     }
 }

@@ -9,16 +9,16 @@ use crate::model::evidence::recording::Recording;
 use crate::model::topology::TopologyFile;
 use crate::plan::Plan;
 use crate::plan::caveats::Caveat;
-use crate::planner::drift::on_hosts::{HostComparison, begun_restarts};
+use crate::planner::drift::on_hosts::HostComparison;
 use crate::planner::inputs::{PlanScope, Planner};
-use crate::planner::repairs;
 use crate::planner::request::PlanRequest;
+use crate::planner::{continuation, repairs};
 
 /// A plan that may answer a request: the whole one, or a narrower one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Candidate {
-    /// Corrects drift only on the members that an unfinished apply of this file restarts.
-    BegunDrift,
+    /// Does only what the review of the open change has covered.
+    RestOfChange,
     /// Does all that the file and the flags ask for.
     Whole,
     /// Restarts no member for drift alone.
@@ -29,8 +29,8 @@ pub(crate) enum Candidate {
 
 /// The first of these plans that applies and is accepted wins.
 const IN_ORDER: [Candidate; 4] = [
-    // Continuing an apply must not restart more members than were reviewed.
-    Candidate::BegunDrift,
+    // `--expect` must accept the rest of its change, whatever has become due since.
+    Candidate::RestOfChange,
     Candidate::Whole,
     // Drift must not block an unrelated change.
     Candidate::WithoutDrift,
@@ -54,16 +54,16 @@ pub(super) fn make_with(planner: Planner<'_>) -> Plan {
 pub(crate) fn first_accepted<'a>(
     planner_for: impl Fn(Candidate) -> Planner<'a>,
 ) -> (Candidate, Plan) {
-    let whole = whole_plan(planner_for(Candidate::Whole));
+    let open = &continuation::open_change(planner_for(Candidate::Whole));
+    let whole = whole_plan(planner_for(Candidate::Whole).after(open));
 
     for candidate in IN_ORDER {
-        let planner = planner_for(candidate);
+        let planner = planner_for(candidate).after(open);
         let narrower = match candidate {
-            Candidate::BegunDrift => begun_restarts(planner.file, planner.recording)
-                .and_then(|members| plan_with_drift_on(members, planner)),
+            Candidate::RestOfChange => rest_of_change(planner),
             Candidate::Whole if whole.applyable => return (candidate, whole),
             Candidate::Whole => None,
-            Candidate::WithoutDrift => plan_with_drift_on(BTreeSet::new(), planner),
+            Candidate::WithoutDrift => plan_with_drift_on(BTreeSet::new(), planner, false),
             Candidate::Repairs => plan_of_repairs(planner),
         };
         if let Some(plan) = narrower.filter(|plan| plan.applyable) {
@@ -75,13 +75,34 @@ pub(crate) fn first_accepted<'a>(
 }
 
 fn whole_plan(planner: Planner<'_>) -> Plan {
-    planner.plan(PlanScope { drift: &planner.compare_hosts(), only_repairs: false })
+    planner.plan(PlanScope::whole(&planner.compare_hosts()))
+}
+
+/// Returns `None` unless the plan continues a change, leaves something out, and has something left to do.
+fn rest_of_change(planner: Planner<'_>) -> Option<Plan> {
+    let members = continuation::reviewed_restarts(planner)?;
+    plan_with_drift_on(members, planner, true).or_else(|| {
+        let has_optional_work =
+            planner.file.tls.is_some() || !planner.open?.joined_with_old_version.is_empty();
+        if !has_optional_work {
+            return None;
+        }
+        let drift = &planner.compare_hosts();
+        let plan = planner.plan(PlanScope { keeps_to_review: true, ..PlanScope::whole(drift) });
+        plan.needs_run().then_some(plan)
+    })
 }
 
 /// Makes a plan that corrects drift only on `members`, and on the members that it restarts anyway. Returns `None` if
 /// that leaves no restart out, or nothing to do.
-fn plan_with_drift_on(mut members: BTreeSet<Name>, planner: Planner<'_>) -> Option<Plan> {
-    let plan_with = |drift: &HostComparison| planner.plan(PlanScope { drift, only_repairs: false });
+fn plan_with_drift_on(
+    mut members: BTreeSet<Name>,
+    planner: Planner<'_>,
+    keeps_to_review: bool,
+) -> Option<Plan> {
+    let plan_with = |drift: &HostComparison| {
+        planner.plan(PlanScope { keeps_to_review, ..PlanScope::whole(drift) })
+    };
     let all = planner.compare_hosts();
     let selected = all.only(&members)?;
     let mut plan = plan_with(&selected);
@@ -99,7 +120,9 @@ fn plan_with_drift_on(mut members: BTreeSet<Name>, planner: Planner<'_>) -> Opti
 
 fn plan_of_repairs(planner: Planner<'_>) -> Option<Plan> {
     let (asked, live) = (planner.situation.change()?, &planner.recording.live);
-    let plan = || planner.plan(PlanScope { drift: &planner.compare_hosts(), only_repairs: true });
+    let plan = || {
+        planner.plan(PlanScope { only_repairs: true, ..PlanScope::whole(&planner.compare_hosts()) })
+    };
     if repairs::names_only_down_members(asked, planner.file, live) {
         return Some(plan());
     }

@@ -185,7 +185,7 @@ impl<'a> Decision<'a> {
         let left = plan.left_to_check(recording).into();
         self.require(match candidate {
             Candidate::Repairs => MissingEvidence::RepairCheck(left),
-            Candidate::BegunDrift | Candidate::Whole | Candidate::WithoutDrift => {
+            Candidate::RestOfChange | Candidate::Whole | Candidate::WithoutDrift => {
                 MissingEvidence::HostCheck(left)
             }
         })
@@ -194,7 +194,7 @@ impl<'a> Decision<'a> {
     /// Before `apply` restarts members without having read their hosts, asks whether one has crashed: it may look
     /// healthy between two crashes.
     fn require_crashes(self, situation: Situation<'_>, plan: &Plan) -> Result<(), MissingEvidence> {
-        let (Situation::Change(asked) | Situation::Continuation(asked)) = situation else {
+        let Situation::Change(asked) = situation else {
             return Ok(());
         };
         let restarts = plan.changes.iter().any(|change| change.kind == ChangeKind::Restart);

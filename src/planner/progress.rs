@@ -5,6 +5,7 @@
 //! | Is a step done? | `done.rs` |
 //! | Is the plan stale? | `stale/` |
 //! | At which step does a run continue? | `resume_at_step.rs` |
+//! | What has an unfinished apply left to do? | `remaining.rs`, and as facts for the planner, `still_pending.rs` |
 //! | Where is a member whose move was interrupted? | `interrupted_move.rs` |
 
 pub(crate) mod done;
@@ -12,6 +13,7 @@ pub(crate) mod interrupted_move;
 pub(crate) mod remaining;
 mod resume_at_step;
 pub(crate) mod stale;
+pub(super) mod still_pending;
 
 use std::collections::BTreeSet;
 

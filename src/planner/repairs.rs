@@ -24,7 +24,7 @@ use crate::plan::diff::{ChangeKind, untouched};
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::{Plan, assumed_health};
 use crate::planner::draft::PlanDraft;
-use crate::planner::inputs::{BegunRestarts, Planner};
+use crate::planner::inputs::Planner;
 use crate::planner::progress::stale::health::matches_file;
 use crate::planner::request::{ChangeRequest, PlanRequest};
 
@@ -84,16 +84,8 @@ pub(super) fn may_be_down_for_its_settings(member: &LiveMember, recording: &Reco
 }
 
 /// The members that restart before the others, in their order: those with the unfinished change of a different file,
-/// beginning with any whose start did not succeed. An interrupted apply keeps the order that it began with.
-pub(super) fn first_to_restart(
-    file: &TopologyFile,
-    recording: &Recording,
-    begun: Option<&BegunRestarts>,
-) -> Vec<Name> {
-    if let Some(begun) = begun.filter(|begun| !begun.order.is_empty()) {
-        return begun.order.clone();
-    }
-
+/// beginning with any whose start did not succeed.
+pub(super) fn first_to_restart(file: &TopologyFile, recording: &Recording) -> Vec<Name> {
     let mut changed = kept(file, &recording.live);
     changed.retain(|(_, member)| has_other_change(member, file, recording));
     changed.sort_by_key(|(_, member)| {
@@ -133,6 +125,12 @@ pub(super) fn names_only_down_members(
             .iter()
             .any(|(entry, member)| entry.name == *name && member.health != Health::Healthy)
     })
+}
+
+/// Whether the member of this entry is not healthy.
+pub(super) fn is_down(name: &Name, Planner { file, recording, .. }: Planner<'_>) -> bool {
+    let members = kept(file, &recording.live);
+    members.iter().any(|(entry, member)| entry.name == *name && member.health != Health::Healthy)
 }
 
 impl Planner<'_> {

@@ -66,7 +66,7 @@ pub(crate) fn add_to(draft: &mut PlanDraft, hooks: &Hooks, evidence: &Evidence) 
 /// A plan that removes a member is left as it is, so that no hook can block that removal.
 pub(crate) fn restart_where_untried(draft: &mut PlanDraft, untried: &InstallRecords) {
     if draft.topology.cluster.version.is_none()
-        || draft.changes.iter().any(|change| change.kind.removes())
+        || draft.changes.iter().any(|it| it.kind.removes() || it.kind == ChangeKind::CleanUp)
     {
         return;
     }

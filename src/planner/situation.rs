@@ -11,8 +11,6 @@ use crate::planner::request::{ChangeRequest, PlanRequest, PlanTask, UpkeepReques
 pub(crate) enum Situation<'a> {
     /// The members are made to match the file.
     Change(&'a ChangeRequest),
-    /// A change while an earlier apply is unfinished. The plan may continue that apply.
-    Continuation(&'a ChangeRequest),
     /// `--restart` while too few voters run for a rolling restart. The plan is a recovery that only starts members,
     /// unless it continues an apply that has stopped them on purpose.
     StartInOutage(&'a ChangeRequest),
@@ -29,10 +27,7 @@ pub(crate) enum Situation<'a> {
 impl<'a> Situation<'a> {
     /// Names the situation. A recording without members means that none answers.
     pub(crate) fn of(request: &'a PlanRequest, recording: &Recording) -> Self {
-        let Recording { live, evidence } = recording;
-        // A CORRUPT alarm keeps an apply from recording its intent, but names the member that it has removed.
-        let is_unfinished = evidence.intent.is_some() || !evidence.removed_corrupt.is_empty();
-
+        let live = &recording.live;
         match &request.task {
             PlanTask::Change(asked) if asked.bootstrap && live.members.is_empty() => {
                 Self::Bootstrap
@@ -40,7 +35,6 @@ impl<'a> Situation<'a> {
             PlanTask::Change(asked) if asked.only_restarts() && is_down(live, request) => {
                 Self::StartInOutage(asked)
             }
-            PlanTask::Change(asked) if is_unfinished => Self::Continuation(asked),
             PlanTask::Change(asked) => Self::Change(asked),
             PlanTask::Upkeep(asked) => Self::Upkeep(asked),
             PlanTask::Destroy => Self::Destroy,
@@ -51,16 +45,14 @@ impl<'a> Situation<'a> {
     /// The flags of the change, if the plan changes the members of an existing cluster.
     pub(crate) const fn change(self) -> Option<&'a ChangeRequest> {
         match self {
-            Self::Change(asked) | Self::Continuation(asked) | Self::StartInOutage(asked) => {
-                Some(asked)
-            }
+            Self::Change(asked) | Self::StartInOutage(asked) => Some(asked),
             Self::Bootstrap | Self::Upkeep(_) | Self::Destroy | Self::Recovery { .. } => None,
         }
     }
 
     /// Whether there is no plan unless a member answers.
     pub(crate) const fn needs_answer(self) -> bool {
-        matches!(self, Self::Change(_) | Self::Continuation(_) | Self::Upkeep(_))
+        matches!(self, Self::Change(_) | Self::Upkeep(_))
     }
 }
 

@@ -15,17 +15,17 @@ use crate::model::evidence::versions;
 use crate::plan::caveats::Caveat;
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::{Plan, host_names};
-use crate::planner::continuation::{self, EarlierApply};
 use crate::planner::draft::{PlanDraft, ProposedSteps};
 use crate::planner::drift::on_hosts::HostComparison;
 use crate::planner::drift::{consent, recorded, reverts, unrecorded};
 use crate::planner::host_readiness::departed_keys;
 use crate::planner::host_readiness::preflight::{self, PreflightResult};
 use crate::planner::host_readiness::{kubespray, tls_files};
-use crate::planner::inputs::{BegunRestarts, PlanScope, Planner};
+use crate::planner::inputs::{PlanScope, Planner};
 use crate::planner::likely_mistakes::{
     abandoned_change, misspelled_settings, one_way_upgrade, upgrade, weaker_tls,
 };
+use crate::planner::open_change::OpenChange;
 use crate::planner::procedures::change::{self, ImplicitRestarts, corruption};
 use crate::planner::procedures::recovery::{self, RecoveryMethod, stopped_members};
 use crate::planner::procedures::{
@@ -35,7 +35,7 @@ use crate::planner::procedures::{
 use crate::planner::progress::interrupted_move;
 use crate::planner::request::{ChangeRequest, DriftMode};
 use crate::planner::situation::Situation;
-use crate::planner::{cluster_identity, continued_renewals, repairs, required_hooks, warnings};
+use crate::planner::{cluster_identity, continuation, repairs, required_hooks, warnings};
 
 impl Planner<'_> {
     /// Compares each member's host with the file, if the plan is a change and the hosts were read.
@@ -47,11 +47,14 @@ impl Planner<'_> {
 
     /// Makes one complete plan.
     pub(super) fn plan(self, scope: PlanScope<'_>) -> Plan {
-        let (mut draft, mut earlier) = self.draft(scope);
-        // This comes after the choice of a draft, because an interrupted plan is rebuilt without the cluster's name.
+        let mut draft = PlanDraft::for_situation(self);
+        draft.limits.allow_restart_outage = restart_outage::is_allowed(self);
+        continuation::require(&mut draft, self, scope.keeps_to_review);
+        if let Err(refusals) = self.find_steps(&mut draft, scope) {
+            draft.refuse(refusals);
+        }
         if let Err(refusal) = cluster_identity::check_name(&mut draft, self.recording) {
             draft.refuse(vec![refusal]);
-            earlier = None;
         }
         let needs_no_step = draft.steps.is_empty() && !draft.is_refused();
         reverts::decide_in_outage(&mut draft, self.recording, self.file);
@@ -59,7 +62,7 @@ impl Planner<'_> {
         // The plan's id covers the order of its findings, and so the order of these phases.
         self.warn(&mut draft);
         self.add_requirements(&mut draft);
-        self.add_notices(&mut draft, earlier);
+        self.add_notices(&mut draft);
         self.add_key_deletions(&mut draft);
         self.check_steps_and_hosts(&mut draft, scope.drift);
         if needs_no_step {
@@ -69,48 +72,21 @@ impl Planner<'_> {
         draft.seal()
     }
 
-    /// Returns a draft that has its steps, or the refusals that leave it without any, and what it means for an
-    /// unfinished apply.
-    fn draft(self, scope: PlanScope<'_>) -> (PlanDraft, Option<EarlierApply>) {
-        let may_stop_writes = restart_outage::is_allowed(self);
-        let draft_of = |planner: Planner<'_>, begun: Option<&BegunRestarts>| {
-            let mut draft = PlanDraft::for_situation(planner);
-            draft.limits.allow_restart_outage = may_stop_writes;
-            if let Err(refusals) = planner.find_steps(&mut draft, scope, begun) {
-                draft.refuse(refusals);
-            }
-            draft
-        };
-
-        match self.situation {
-            Situation::Continuation(asked) | Situation::StartInOutage(asked) => {
-                continuation::choose(self, asked, &|cluster, asked, begun| {
-                    draft_of(self.for_change(cluster, asked), begun)
-                })
-            }
-            _ => (draft_of(self, None), None),
-        }
-    }
-
     /// Runs the stages that decide the steps, and sets the steps in the draft.
-    fn find_steps(
-        self,
-        draft: &mut PlanDraft,
-        scope: PlanScope<'_>,
-        begun: Option<&BegunRestarts>,
-    ) -> Result<(), Vec<Finding>> {
+    fn find_steps(self, draft: &mut PlanDraft, scope: PlanScope<'_>) -> Result<(), Vec<Finding>> {
         let (evidence, situation) = (&self.recording.evidence, self.situation);
         let recorded_name = evidence.cluster_name.as_deref();
         draft.requires.sync_settings = recorded::record(self);
 
-        let proposal = match situation {
-            Situation::Change(asked) | Situation::Continuation(asked) => {
+        let mut proposal = match situation {
+            Situation::Change(asked) => {
                 divergence::choose_trusted_data(draft, &evidence.data, asked.trust.as_deref())?;
                 cluster_identity::check_for_change(draft, asked, recorded_name)?;
-                let drifted = recorded::drifted(draft, self, scope.drift, begun)?;
-                self.propose_change(draft, asked, drifted, scope, begun)?
+                let drifted = recorded::drifted(draft, self, scope.drift)?;
+                self.propose_change(draft, asked, drifted, scope)?
             }
             Situation::StartInOutage(asked) => {
+                draft.requires.moving = None;
                 self.keep_dropped_settings(draft);
                 let reverted = repairs::reverted(draft, self.recording, self.file);
                 stopped_members::plan(draft, &evidence.remains, &asked.members, &reverted)?
@@ -134,8 +110,13 @@ impl Planner<'_> {
             }
         };
 
+        if let Some(intent) = &evidence.intent {
+            continuation::number_on(draft, &mut proposal.steps, intent);
+        }
         draft.set_steps(proposal.purpose, proposal.steps)?;
-        if let Situation::Change(asked) | Situation::Continuation(asked) = situation {
+        draft.requires.pause =
+            evidence.intent.as_ref().and_then(|it| continuation::pause(draft, it));
+        if let Situation::Change(asked) = situation {
             let mut skippable = unrecorded::restarts(draft, self.recording, asked, scope.drift);
             let needed = self.restarts_for_files(draft, asked, scope);
             skippable.retain(|member| !needed.contains_key(member));
@@ -154,7 +135,6 @@ impl Planner<'_> {
         asked: &ChangeRequest,
         mut drifted: BTreeSet<Name>,
         scope: PlanScope<'_>,
-        begun: Option<&BegunRestarts>,
     ) -> Result<ProposedSteps, Vec<Finding>> {
         let Self { file, recording, .. } = self;
         if scope.only_repairs {
@@ -162,16 +142,34 @@ impl Planner<'_> {
                 draft.add_caveat(Caveat::OnlyRepairs, warning);
             }
             drifted.clear();
-        } else if begun.is_none() && !asked.reboots {
-            consent::check(draft, self, asked, &drifted, scope.drift)?;
+        } else if !asked.reboots {
+            let unreviewed = &drifted - &continuation::reviewed_restarts(self).unwrap_or_default();
+            consent::check(draft, self, asked, &unreviewed, scope.drift)?;
         }
         self.keep_dropped_settings(draft);
 
         let none = InstallRecords::default();
         let untried = if file.can_install() { &recording.evidence.installs } else { &none };
-        let first = &repairs::first_to_restart(file, recording, begun);
-        let for_files = &self.restarts_for_files(draft, asked, scope);
-        let restarts = ImplicitRestarts { drifted: &drifted, untried, for_files, first };
+        let first =
+            &[continuation::begun_restarts(self), repairs::first_to_restart(file, recording)]
+                .concat();
+        let mut others = continuation::restarts(self);
+        others.retain(|name, _| {
+            !asked.reboots && (!scope.only_repairs || repairs::is_down(name, self))
+        });
+        others.extend(self.restarts_for_files(draft, asked, scope));
+        let closed = OpenChange::default();
+        let pending = &self.open.unwrap_or(&closed).pending;
+        let keep_version =
+            &self.open.filter(|_| scope.keeps_to_review).unwrap_or(&closed).joined_with_old_version;
+        let restarts = ImplicitRestarts {
+            drifted: &drifted,
+            untried,
+            others: &others,
+            pending,
+            keep_version,
+            first,
+        };
 
         let mut proposal = change::propose(draft, recording, asked, restarts)?;
         corruption::disarm(&mut proposal, draft, &recording.evidence.removed_corrupt);
@@ -231,17 +229,9 @@ impl Planner<'_> {
         api_servers::require_starts(draft, recording);
     }
 
-    fn add_notices(self, draft: &mut PlanDraft, earlier: Option<EarlierApply>) {
+    fn add_notices(self, draft: &mut PlanDraft) {
         let Self { recording, situation, .. } = self;
-        // An unfinished apply cannot be finished before the quorum is back.
-        match earlier.filter(|_| draft.purpose() != PlanPurpose::Recovery) {
-            Some(EarlierApply::IsContinued(notice)) => draft.add([notice]),
-            Some(EarlierApply::HasWorkLeft(warning)) => {
-                draft.add_caveat(Caveat::LeavesEarlierWork, warning);
-            }
-            None => {}
-        }
-
+        continuation::add_notices(draft, self);
         let intent = recording.evidence.intent.as_ref();
         draft.add(intent.and_then(|intent| abandoned_change::warning(draft, intent)));
         draft.add(repairs::crash_loop_warnings(draft, recording));
@@ -295,8 +285,9 @@ impl Planner<'_> {
     fn check_steps_and_hosts(self, draft: &mut PlanDraft, on_hosts: &HostComparison) {
         let Self { recording, situation, .. } = self;
         let hosts = recording.evidence.hosts.clone();
-        let review =
-            hosts.as_ref().map(|hosts| continued_renewals::review(draft, recording, hosts));
+        let review = hosts
+            .as_ref()
+            .map(|hosts| preflight::review(&draft.left_to_check(recording), hosts, None));
         let mut for_rules = recording.clone();
         for_rules.evidence.quotas_on_hosts.extend(review.iter().flat_map(|it| it.quotas.clone()));
         draft.add(draft.judge_remaining_steps(&for_rules));

@@ -22,7 +22,7 @@ use crate::model::record::intent::Intent;
 use crate::model::record::last_change::LastChange;
 use crate::model::topology::TopologyFile;
 use crate::planner::progress::done::earlier_restarts::ProcessComparison;
-use crate::planner::progress::remaining::RemainingStep;
+use crate::planner::progress::remaining::RecordedStep;
 
 use members::MemberListChange;
 pub(crate) use restore::RestoreStage;
@@ -150,7 +150,7 @@ impl UnfinishedWork {
         if self.serving().is_none() || !is_down(member) {
             return false;
         }
-        let starts_it = |step: &RemainingStep<'_>| {
+        let starts_it = |step: &RecordedStep<'_>| {
             step.action.op().starts()
                 && !step.is_reboot
                 && step.now.is_some_and(|it| it.id == member.id)
@@ -192,7 +192,7 @@ impl UnfinishedWork {
         self.evidence.intent.as_ref()
     }
 
-    fn remaining(&self) -> Vec<RemainingStep<'_>> {
+    fn remaining(&self) -> Vec<RecordedStep<'_>> {
         let Some((intent, live)) = self.intent().zip(self.live.as_ref()) else { return Vec::new() };
         intent.remaining(live, &self.compare_processes(intent, live))
     }
@@ -207,7 +207,7 @@ impl UnfinishedWork {
     /// Whether only its host can show that a member's restart is done, and the hosts were not read.
     fn needs_hosts(&self) -> bool {
         let Some(intent) = self.intent() else { return false };
-        let may_be_done = |step: &RemainingStep<'_>| {
+        let may_be_done = |step: &RecordedStep<'_>| {
             step.action.op().restarts()
                 && step.now.is_some_and(|now| {
                     intent.was_restarted_otherwise(now) && intent.writes_settings_of(now.id)

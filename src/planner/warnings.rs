@@ -75,7 +75,8 @@ fn no_voter_to_spare(plan: &Plan) -> Option<Finding> {
     let has_spare = |step: &Step| step.before.can_lose() > 0 || step.after.can_lose() > 0;
     plan.steps.iter().find(|step| has_spare(step))?;
 
-    let tight = plan.steps.iter().filter(|step| step.lowest.can_lose() == 0).map(|step| step.id);
+    let tight =
+        plan.steps.iter().filter(|step| step.lowest.can_lose() == 0).map(|step| step.number);
     let tight: Vec<usize> = tight.collect();
     let runs = tight.chunk_by(|one, next| one + 1 == *next).map(|run| match run {
         [first, .., last] => format!("{first}-{last}"),
@@ -168,6 +169,7 @@ fn a_member_is_down(plan: &Plan, change: &Change, hosts: Option<&MemberSites>) -
     let is_kept = *kind == ChangeKind::Keep;
     let is_read = hosts.is_some_and(|hosts| hosts.facts_of_member(live.id).is_some());
     let so = match live.health {
+        _ if *kind == ChangeKind::CleanUp => return None,
         _ if is_kept && !is_well => "the plan does not change that",
         Health::Dead if !kind.removes() && !plan.reboots_hosts() && !is_read => {
             "its disk has not been checked"

@@ -32,7 +32,7 @@ pub(super) fn of_step(plan: &Plan, step: &Step) -> Option<StepFallback> {
             Some(StepFallback::RenameUnseenData)
         }
         Op::Wipe { .. } => {
-            plan.base.member(step.member_id?)?.health.may_run().then_some(StepFallback::RenameData)
+            plan.member(step.member_id?)?.health.may_run().then_some(StepFallback::RenameData)
         }
         op if op.takes_down() && may_have_quorum(plan, step) && step.before.voters > 1 => {
             if plan.requires().divergence.is_some() {
@@ -40,8 +40,8 @@ pub(super) fn of_step(plan: &Plan, step: &Step) -> Option<StepFallback> {
             }
 
             // Even a voter that is down now may be back by then, and lead.
-            let member = plan.stages.get(step.id - 1)?.members.get(&step.action.member)?;
-            let is_shown = plan.steps.iter().take(step.id).any(|before| {
+            let member = plan.stages.get(step.position - 1)?.members.get(&step.action.member)?;
+            let is_shown = plan.steps.iter().take(step.position).any(|before| {
                 matches!(before.op(), Op::MoveLeader { .. })
                     && before.action.member == step.action.member
             });

@@ -36,7 +36,7 @@ impl Plan {
         let (_, leave) = self.endpoints();
         let mut members = BTreeSet::new();
         let departs = |step: &&Step| {
-            let live = step.member_id.and_then(|id| self.base.member(id));
+            let live = step.member_id.and_then(|id| self.member(id));
             step.op().takes_down()
                 && !matches!(step.op(), Op::Defragment { .. })
                 && live.is_some_and(|live| live.client_urls.shares_any(&leave))

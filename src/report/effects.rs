@@ -75,7 +75,8 @@ impl<'p> SideEffectWriter<'p> {
     /// it precedes, which is often about a different member.
     pub(super) fn prepare_hooks(&self) -> Vec<Text> {
         let notes = self.plan.steps.iter().flat_map(|step| {
-            self.prepare_calls(step).map(|call| format!("Before step {}, `apply` {call}", step.id))
+            self.prepare_calls(step)
+                .map(|call| format!("Before step {}, `apply` {call}", step.number))
         });
         notes.map(Text::from).collect()
     }
@@ -86,13 +87,13 @@ impl<'p> SideEffectWriter<'p> {
 
     fn of_step(&self, step: &Step, settings: Option<String>) -> Vec<StepSideEffect> {
         let plan = self.plan;
-        let own = self.preparations.iter().filter(|(before, _)| before.id == step.id);
+        let own = self.preparations.iter().filter(|(before, _)| before.position == step.position);
         let mut effects: Vec<_> = own.filter_map(|(_, work)| self.preparation(work)).collect();
 
         let stops = plan.first_start_of_restored().is_some();
         let paused = plan.paused_api_servers().filter(|it| stops || it.starts_after == 0);
         let paused: Vec<_> = paused.map(|it| code(it.host)).collect();
-        if step.id == 1 && !paused.is_empty() {
+        if step.position == 1 && !paused.is_empty() {
             let verb = if stops { "stops" } else { "starts" };
             let words = format!("first {verb} the Kubernetes API server on {}", paused.join(", "));
             effects.push(StepSideEffect::new(&format!("first {verb} the API servers"), words));
@@ -152,7 +153,9 @@ impl<'p> SideEffectWriter<'p> {
 
         effects.extend(self.departure(step));
         effects.extend(self.hook(Hook::AfterStart, step));
-        for paused in plan.paused_api_servers().filter(|paused| paused.starts_after == step.id) {
+        for paused in
+            plan.paused_api_servers().filter(|paused| paused.starts_after == step.position)
+        {
             let words = format!("then starts the API server on {}", code(paused.host));
             effects.push(StepSideEffect::new("then starts its API server", words));
         }
@@ -186,7 +189,7 @@ impl<'p> SideEffectWriter<'p> {
 
     fn hook(&self, hook: Hook, step: &Step) -> Option<StepSideEffect> {
         let program = code(shell_words::join(self.plan.hooks().program(hook)?));
-        self.plan.steps_with(hook).find(|other| other.id == step.id)?;
+        self.plan.steps_with(hook).find(|other| other.position == step.position)?;
         let when = if hook == Hook::AfterStart { "then" } else { "first" };
         let words = format!("{when} runs the `{hook}` hook: {program}");
         Some(StepSideEffect::new(&format!("{when} runs `{hook}`"), words))
@@ -236,7 +239,7 @@ impl<'p> SideEffectWriter<'p> {
     /// Notes that a start enables a disabled unit. Only an existing member on its own host gets the note, because it is
     /// expected for a new one.
     fn enabled_unit(&self, step: &Step) -> Option<StepSideEffect> {
-        let live = self.plan.base.member(step.member_id?)?;
+        let live = self.plan.member(step.member_id?)?;
         if !step.op().applies_settings() || live.name.is_none() {
             return None;
         }
@@ -276,19 +279,22 @@ impl<'p> SideEffectWriter<'p> {
             && self
                 .host_of(step)
                 .is_none_or(|facts| facts.data.state != DataState::Empty || facts.data.is_guess)
-            && !plan.steps.iter().take(step.id).any(clears)
+            && !plan.steps.iter().take(step.position).any(clears)
     }
 
     /// Notes a step that takes a client URL away. Clients need the new endpoints before the old ones are gone.
     fn departure(&self, step: &Step) -> Option<StepSideEffect> {
         let departures = self.plan.departures();
-        let position = departures.iter().position(|departure| departure.id == step.id)?;
-        let until = step.id.checked_sub(1)?;
+        let position =
+            departures.iter().position(|departure| departure.position == step.position)?;
+        let until = step.number.checked_sub(1)?;
 
         // A pause is of no use if the steps since the last one give clients no new endpoint.
-        let mut earlier = self.plan.steps.iter().take(until);
+        let mut earlier = self.plan.steps.iter().take(step.position - 1);
         let is_useful = match departures.iter().take(position).next_back() {
-            Some(previous) => earlier.any(|it| it.id >= previous.id && it.op().starts()),
+            Some(previous) => {
+                earlier.any(|it| it.position >= previous.position && it.op().starts())
+            }
             None => earlier.any(|it| !matches!(it.op(), Op::Backup { .. } | Op::MoveLeader { .. })),
         };
         if !is_useful {

@@ -98,7 +98,7 @@ pub(super) fn condition(member: &LiveMember) -> String {
 pub(super) fn versions(plan: &Plan) -> Option<Section> {
     let mut lines = BTreeSet::new();
     for step in &plan.steps {
-        let old = step.member_id.and_then(|id| plan.base.member(id)?.version);
+        let old = step.member_id.and_then(|id| plan.member(id)?.version);
         let new = step.op().started_version(plan.topology.cluster.version);
         if let Some((old, new)) = old.zip(new).filter(|(old, new)| old != new) {
             lines.extend([(Sign::Remove, old), (Sign::Add, new)]);

@@ -54,7 +54,7 @@ pub(super) fn rows(plan: &Plan) -> Vec<Row> {
 }
 
 fn lacks_record(plan: &Plan, step: &Step) -> bool {
-    let live = step.member_id.and_then(|id| plan.base.member(id));
+    let live = step.member_id.and_then(|id| plan.member(id));
     let started = live.filter(|live| live.name.is_some()).zip(plan.settings_base());
     started.is_some_and(|(live, base)| !base.given.0.contains_key(&live.id))
 }

@@ -169,11 +169,10 @@ fn clause(plan: &Plan, verb: &str, steps: &[&Step]) -> String {
 
     let joined = |words: BTreeSet<String>| Vec::from_iter(words).join(", ");
     // A step names a member by its id if its successor has the same name.
-    let name =
-        |step: &&Step| match step.member_id.and_then(|id| plan.base.member(id)?.name.as_ref()) {
-            Some(name) => name.to_string(),
-            None => step.action.member.to_string(),
-        };
+    let name = |step: &&Step| match step.member_id.and_then(|id| plan.member(id)?.name.as_ref()) {
+        Some(name) => name.to_string(),
+        None => step.action.member.to_string(),
+    };
     let members = joined(steps.iter().map(name).collect());
 
     let restarts = steps.iter().filter(|step| step.op().restarts());
@@ -207,7 +206,7 @@ fn effects(plan: &Plan, step: &Step) -> Vec<String> {
         effects.extend(settings::at_step(plan, step).map(|words| bare(&words.into())));
     }
 
-    let old = step.member_id.and_then(|id| plan.base.member(id)?.version);
+    let old = step.member_id.and_then(|id| plan.member(id)?.version);
     match (old, step.op().started_version(plan.topology.cluster.version)) {
         (Some(old), Some(new)) if old != new => effects.push(format!("etcd {old} to {new}")),
         (None, Some(new)) => effects.push(format!("etcd {new}")),

@@ -33,7 +33,7 @@ pub(super) fn steps(plan: &Plan, reader: ReportAudience, depth: Depth) -> [Optio
     let remark = |words: Text| Row::new(Sign::Same, ["".into(), words]);
     let mut effects = SideEffectWriter::new(plan, reader, depth);
     for step in &plan.steps {
-        let row = Row::new(sign(step), [step.id.into(), checked_title(plan, step)]);
+        let row = Row::new(sign(step), [step.number.into(), checked_title(plan, step)]);
         let is_routine = step.borrows_spare_voter();
         rows.push(Row { reasons: reasons(plan, step), is_routine, ..row.at(standing(step)) });
         rows.extend(effects.lines(step).into_iter().map(remark));
@@ -63,7 +63,7 @@ fn standing(step: &Step) -> Standing {
 
 /// Returns the title of a step, such as `start infra3 (by hand)`.
 pub(crate) fn title(plan: &Plan, step: &Step) -> Text {
-    let live = step.member_id.and_then(|id| plan.base.member(id));
+    let live = step.member_id.and_then(|id| plan.member(id));
     let runs = |version| live.is_some_and(|live| live.version == version);
     let member = member(plan, step, live);
     let copied_ahead = copied_ahead(plan, step);
@@ -116,7 +116,7 @@ pub(crate) fn title(plan: &Plan, step: &Step) -> Text {
         Op::CancelDowngrade => "cancel the downgrade".to_owned(),
     };
 
-    if let Some((_, host)) = copied_ahead.filter(|(before, _)| *before == step.id) {
+    if let Some((_, host)) = copied_ahead.filter(|(before, _)| *before == step.position) {
         return format!("copy the data of {member} to {}, then {what}", code(&host)).into();
     }
     let by_hand = if step.by == Performer::Hand { " (by hand)" } else { "" };
@@ -144,13 +144,13 @@ fn sizes(plan: &Plan, live: Option<&LiveMember>, expected: Option<Size>) -> Opti
     })
 }
 
-/// If the step's member moves and its data is pre-copied to the new host, returns the number of the step before which
+/// If the step's member moves and its data is pre-copied to the new host, returns the position of the step before which
 /// the copy runs, and that host.
 fn copied_ahead(plan: &Plan, step: &Step) -> Option<(usize, String)> {
     plan.streamed_move(&step.action.member)?;
     plan.preparations().into_iter().find_map(|(before, preparation)| match preparation {
         Preparation::CopyAhead { member, host } if member == step.action.member => {
-            Some((before.id, host))
+            Some((before.position, host))
         }
         _ => None,
     })
@@ -183,7 +183,9 @@ fn sign(step: &Step) -> Sign {
 /// Returns lines that say why a step is needed, and why it comes after the steps of other members.
 fn reasons(plan: &Plan, step: &Step) -> Vec<Text> {
     let is_of_another = |id| {
-        plan.steps.iter().any(|other| other.id == id && other.action.member != step.action.member)
+        plan.steps
+            .iter()
+            .any(|other| other.number == id && other.action.member != step.action.member)
     };
     let order = step.depends_on.iter().filter(|before| is_of_another(before.step));
     let order = order.map(|before| format!("after step {}: {}", before.step, before.reason).into());
@@ -199,6 +201,6 @@ pub(crate) fn checked_title(plan: &Plan, step: &Step) -> Text {
     if plan.relocated_by(step).is_none() {
         return title(plan, step);
     }
-    let live = step.member_id.and_then(|id| plan.base.member(id));
+    let live = step.member_id.and_then(|id| plan.member(id));
     format!("rename the data of {}", member(plan, step, live)).into()
 }

@@ -16,7 +16,7 @@ pub(super) fn note(plan: &Plan) -> Option<String> {
 
     let backup = plan.steps.iter().find(|step| matches!(step.op(), Op::Backup { .. }));
     let mut sentences = vec![match backup {
-        Some(step) => format!("Step {} saves a backup.", step.id),
+        Some(step) => format!("Step {} saves a backup.", step.number),
         None => "No backup is taken.".to_owned(),
     }];
 

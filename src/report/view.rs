@@ -148,9 +148,13 @@ fn whole_graph(plan: &Plan) -> Vec<GraphStep> {
 /// Adds a node for each install and TLS file, before the start of its member, and for each deleted key, after all steps.
 fn with_provisions(mut steps: Vec<GraphStep>, plan: &Plan) -> Vec<GraphStep> {
     let mut nodes = Vec::new();
-    for (id, (member, title)) in (steps.len() + 1..).zip(provisions::lines(plan)) {
+    for (id, (member, title)) in
+        (plan.finished_steps() + steps.len() + 1..).zip(provisions::lines(plan))
+    {
         let start = plan.steps_of(member).find(|step| step.op().starts());
-        if let Some(start) = steps.iter_mut().find(|node| Some(node.id) == start.map(|it| it.id)) {
+        if let Some(start) =
+            steps.iter_mut().find(|node| Some(node.id) == start.map(|it| it.number))
+        {
             start.depends_on.push(Dependency { step: id, reason: "its start reads that".into() });
         }
         nodes.push(GraphStep { id, title, depends_on: Vec::new() });
@@ -158,7 +162,8 @@ fn with_provisions(mut steps: Vec<GraphStep>, plan: &Plan) -> Vec<GraphStep> {
 
     let last =
         steps.last().map(|it| Dependency { step: it.id, reason: "the change is complete".into() });
-    let deletions = (steps.len() + nodes.len() + 1..).zip(provisions::last_lines(plan));
+    let deletions =
+        (plan.finished_steps() + steps.len() + nodes.len() + 1..).zip(provisions::last_lines(plan));
     let deletions = deletions.map(|(id, title)| GraphStep {
         id,
         title,
@@ -169,7 +174,7 @@ fn with_provisions(mut steps: Vec<GraphStep>, plan: &Plan) -> Vec<GraphStep> {
 
 pub(super) fn graph(plan: &Plan) -> Vec<GraphStep> {
     let steps = plan.steps.iter().map(|step| GraphStep {
-        id: step.id,
+        id: step.number,
         title: title(plan, step),
         depends_on: step.depends_on.clone(),
     });

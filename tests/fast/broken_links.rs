@@ -1,6 +1,5 @@
 //! Plans and runs in a cluster where two followers cannot reach each other.
 
-use std::borrow::Cow;
 use std::time::Duration;
 
 use etcdplan::internal::{
@@ -80,7 +79,7 @@ fn one_end_of_a_broken_link_restarts_while_the_other_serves() {
         let cluster = Ok(plan.observed(&seen.live));
         let look = Look { since: Duration::ZERO, cluster, evidence: Vec::new(), interrupts: 0 };
         let observed = RunObservation { recording: seen, ..look.into() };
-        let mut run = Run::new(Cow::Borrowed(&plan), RunOptions::from(&plan));
+        let mut run = Run::new(&plan, RunOptions::from(&plan));
         run.next(&observed, Duration::ZERO) == Next::Act(plan.steps[0].action.clone())
     };
     assert!(acts("voters=(m1* m2 m3|)") && acts("voters=(m1* m2| m3)"));

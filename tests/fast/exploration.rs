@@ -15,7 +15,6 @@
 //! A run sees only what etcd shows, including the recorded intent.
 //! A restarted run does not remember what it did on machines.
 
-use std::borrow::Cow;
 use std::collections::{BTreeSet, HashSet, VecDeque};
 use std::fmt::{self, Display};
 use std::hash::Hash;
@@ -207,7 +206,7 @@ impl States for State<'_> {
 
 impl<'p> State<'p> {
     fn new(plan: &'p Plan, faults_left: u8) -> Self {
-        let (run, seen, done) = (Run::new(Cow::Borrowed(plan), TERMS), None, Vec::new());
+        let (run, seen, done) = (Run::new(plan, TERMS), None, Vec::new());
         let (servers, dead) = (plan.stages[0].clone().into(), BTreeSet::new());
         Self {
             plan,
@@ -233,8 +232,7 @@ impl<'p> State<'p> {
 
     /// A new run, which knows only the plan.
     fn begin(&mut self, options: RunOptions) {
-        (self.run, self.seen, self.done) =
-            (Run::new(Cow::Borrowed(self.plan), options), None, Vec::new());
+        (self.run, self.seen, self.done) = (Run::new(self.plan, options), None, Vec::new());
         (self.restarts, self.finished_upkeep) = (None, Vec::new());
     }
 
@@ -370,7 +368,8 @@ impl<'p> State<'p> {
         if again.applyable && left.is_some() && left == expected {
             return Ok(());
         }
-        Err(format!("the file now gives {left:?} instead of {expected:?}"))
+        let findings: Vec<_> = again.findings.iter().map(ToString::to_string).collect();
+        Err(format!("the file now gives {left:?} instead of {expected:?}\n{}", findings.join("\n")))
     }
 
     fn observe(&self) -> Observation {
@@ -537,8 +536,8 @@ fn observe(plan: &Plan, cluster: &ClusterModel) -> Observation {
             .steps
             .iter()
             .any(|it| it.action.member == *name && it.action.op.kind() == StepKind::MoveData);
-        let has_moved =
-            !member.settled && member.data_moved == moves && plan.topology.member(name).is_some();
+        let awaits_start = moves && (!member.data_moved || member.health == Health::Stopped);
+        let has_moved = !member.settled && !awaits_start && plan.topology.member(name).is_some();
         let before = id.and_then(|id| plan.base.member(id)).filter(|_| !has_moved);
         let entry = plan.topology.member(name).map(|entry| &entry.client_urls);
         let client_urls =

@@ -74,11 +74,10 @@ fn unfinished_applies_are_continued() {
         assert!(!notice["message"].as_str().unwrap().contains(": 0 of"), "{notice}");
 
         let saved = json(file("plans"));
-        assert_eq!(kinds_and_members(&plan), kinds_and_members(&saved), "{name}");
-        // These files did not compare their settings.
-        let mut requires = saved["requires"].clone();
-        requires["syncSettings"] = serde_json::json!({ "given": {} });
-        assert_eq!(plan["requires"], requires, "{name}");
+        let done = plan["requires"]["continues"]["finishedSteps"].as_u64().unwrap();
+        let done = usize::try_from(done).unwrap();
+        assert_eq!(kinds_and_members(&plan), kinds_and_members(&saved)[done..], "{name}");
+        assert_eq!(plan["steps"][0]["id"], saved["steps"][done]["id"], "{name}");
     }
 }
 
@@ -228,7 +227,9 @@ fn unfinished_reboots_and_changes_of_settings_are_continued() {
 
             // The finished member restarts again only because its secret has no digest on record.
             if let Some(digest) = rest.pointer("/requires/secretDigests/infra0/S3_PASSWORD") {
-                assert_eq!(restarted(&rest), restarted(&begun), "{release:?}: {recording}");
+                let mut again = restarted(&begun);
+                again.rotate_left(1);
+                assert_eq!(restarted(&rest), again, "{release:?}: {recording}");
                 let recorded = format!("(withheld:{})", digest.as_str().unwrap());
                 let text = fs::read_to_string(release.folder().join(&path)).unwrap();
                 let copy = tempfile::NamedTempFile::new().unwrap();

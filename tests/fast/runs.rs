@@ -1,7 +1,6 @@
 //! Whole runs on simulated servers. Each case in `runs.txt` has a cluster, the steps, and an event just
 //! before a given action. The output shows the actions, the outcome and the final cluster.
 
-use std::borrow::Cow;
 use std::pin::pin;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
@@ -107,7 +106,7 @@ fn watch(plan: &Plan, options: RunOptions, seen: &str, every: Duration) -> (Next
         evidence: vec!["m3 is 2500 entries behind the leader".into()],
         interrupts: 0,
     };
-    let (mut run, mut now) = (Run::new(Cow::Borrowed(plan), options), Duration::ZERO);
+    let (mut run, mut now) = (Run::new(plan, options), Duration::ZERO);
     loop {
         match run.next(&look.clone().into(), every) {
             Next::Wait(..) => now += every,
@@ -168,7 +167,7 @@ fn nobody_else_restarts_before_peers_connect() {
     let mut isolated = restarted.clone();
     isolated.members.get_mut("m2").unwrap().health = Health::Isolated;
     for (later, expected) in [(&restarted, Some(&restarts[1])), (&isolated, None)] {
-        let mut run = Run::new(Cow::Borrowed(&plan), TERMS);
+        let mut run = Run::new(&plan, TERMS);
         let mut see = |seen: &ClusterModel, elapsed| {
             let (cluster, evidence) = (Ok(seen.clone()), Vec::new());
             let look = Look { since: Duration::ZERO, cluster, evidence, interrupts: 0 };

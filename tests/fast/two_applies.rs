@@ -1,7 +1,6 @@
 //! Two applies with different files, each of which can stall at any point for any length of time. If each
 //! alone keeps quorum, they also keep it together. A request may arrive at any time within the call timeout.
 
-use std::borrow::Cow;
 use std::fmt::{self, Display};
 use std::time::Duration;
 
@@ -133,12 +132,8 @@ const FIVE: &str = "voters=(m1*@3.6.0 m2@3.5.0 m3@3.5.0 m4@3.6.0 m5!)";
 
 fn both(before: &str, files: [&str; 2], rule: Rule) -> Result<usize, String> {
     let plans = files.map(|steps| plan(before, &steps.split(", ").collect::<Vec<_>>()).unwrap());
-    let apply = |plan| Apply {
-        run: Run::new(Cow::Borrowed(plan), TERMS),
-        renewed: None,
-        decided: None,
-        sent: None,
-    };
+    let apply =
+        |plan| Apply { run: Run::new(plan, TERMS), renewed: None, decided: None, sent: None };
     let start = State {
         servers: crate::cluster(before).into(),
         holder: None,

@@ -423,12 +423,7 @@ impl Life {
             }
         });
         let cluster = Arc::new(client_for(&plan, self.client(&plan.topology, scene))?);
-        let mut flags = SessionFlags { lock_timeout: Some(30 * SECOND), ..SessionFlags::default() };
-        if let PlanOrigin::File(asked, _) = &origin
-            && let PlanTask::Change(change) = &asked.request.task
-        {
-            flags.replace.clone_from(&change.members.replace);
-        }
+        let flags = SessionFlags { lock_timeout: Some(30 * SECOND), ..SessionFlags::default() };
 
         scene.prompt();
         let journals = (!self.stops_before_steps).then_some(&mut self.journals);

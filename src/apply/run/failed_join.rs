@@ -47,7 +47,7 @@ impl Run<'_> {
 
     /// Returns the next move in the removal of a failed learner, or `None` if no removal has begun.
     pub(super) fn remove_learner(&mut self, look: &Look, elapsed: Duration) -> Option<Next> {
-        let next = self.failed_join.as_mut()?.next(&self.plan, look, elapsed);
+        let next = self.failed_join.as_mut()?.next(self.plan, look, elapsed);
         // The steps that added the learner are no longer done.
         if let (Next::End(_), Ok(cluster)) = (&next, &look.cluster) {
             self.step = self.plan.position(cluster).min(self.step);

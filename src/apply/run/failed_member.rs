@@ -26,10 +26,10 @@ impl Run<'_> {
             && self.turn.sent.as_ref() == Some(&step.action)
             && (cluster.satisfies(&step.action) || (is_current && step.op().starts()))
         {
-            self.step = Some(step.id);
+            self.step = Some(step.position);
             self.turn = <_>::default();
         }
-        if !is_current && is_between_hosts(&self.plan, self.done()) {
+        if !is_current && is_between_hosts(self.plan, self.done()) {
             return None;
         }
 

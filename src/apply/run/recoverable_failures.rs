@@ -25,7 +25,7 @@ impl Run<'_> {
             matches!(&self.turn.answer, Some(Err(failure)) if !failure.is(Code::MoveHalfDone));
         let is_put_back = step.op().moves_data() && has_failed;
         let goes_on = is_put_back || self.is_cleaning_up();
-        if !goes_on || self.failed.contains_key(&step.id) {
+        if !goes_on || self.failed.contains_key(&step.position) {
             return false;
         }
 
@@ -33,7 +33,7 @@ impl Run<'_> {
         if is_put_back {
             why = why.detail("the member is started again on its old host");
         }
-        let id = step.id;
+        let id = step.position;
         self.failed.insert(id, RecoverableFailure { why, tried_again: false });
         true
     }
@@ -52,8 +52,8 @@ impl Run<'_> {
     pub(super) fn record_retry(&mut self, action: &Action, answer: &Result<(), Finding>) {
         for step in self.plan.steps.iter().filter(|step| step.action == *action) {
             if answer.is_ok() {
-                self.failed.remove(&step.id);
-            } else if let Some(failure) = self.failed.get_mut(&step.id) {
+                self.failed.remove(&step.position);
+            } else if let Some(failure) = self.failed.get_mut(&step.position) {
                 failure.tried_again = true;
             }
         }
@@ -67,7 +67,7 @@ impl Run<'_> {
         let mut cluster = observed.clone();
         for step in &self.plan.steps {
             let is_move = step.op().moves_data();
-            if self.failed.contains_key(&step.id) && !is_move {
+            if self.failed.contains_key(&step.position) && !is_move {
                 cluster = cluster.after(&step.action)?;
             }
         }
@@ -88,14 +88,14 @@ impl Run<'_> {
         }
 
         let needs_machine = |later: &Step| matches!(later.op(), Op::Start { at: location } if location.host == at.host);
-        let now = self.plan.stages.get(step.id);
+        let now = self.plan.stages.get(step.position);
         let has_left = now.is_some_and(|now| !now.members.contains_key(&step.action.member));
-        has_left && !self.plan.steps.iter().skip(step.id).any(needs_machine)
+        has_left && !self.plan.steps.iter().skip(step.position).any(needs_machine)
     }
 
     /// Whether the current step is a failed move that is being rolled back.
     pub(super) fn is_putting_back(&self) -> bool {
-        let has_failed = |step: &Step| self.failed.contains_key(&step.id);
+        let has_failed = |step: &Step| self.failed.contains_key(&step.position);
         self.current().is_some_and(|step| step.op().moves_data() && has_failed(step))
     }
 
@@ -111,8 +111,10 @@ impl Run<'_> {
         let Op::MoveData { from, .. } = step.op() else { return Some(step.action.clone()) };
 
         let member = &step.action.member;
-        let base = self.plan.stages.first().and_then(|base| base.members.get(member));
-        let peer_urls = &base.map_or_default(|base| base.peer_urls.clone());
+        let peer_urls = match step.member_id.and_then(|id| self.plan.begun_move_of(id)) {
+            Some(begun) => &begun.old_peer_urls,
+            None => &self.plan.stages.first()?.members.get(member)?.peer_urls,
+        };
         let start = Op::Start { at: from.clone() };
         let update = Op::UpdatePeerUrls { peer_urls: peer_urls.clone() };
 

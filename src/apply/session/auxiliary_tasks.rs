@@ -199,7 +199,7 @@ impl<'p> AuxiliaryTaskContext<'_, 'p> {
         let observation = &self.progress.last_observation;
         let out_of_service = &self.state.hooks.out_of_service;
         let removed = *out_of_service.iter().find(|id| observation.member(**id).is_none())?;
-        if let Some(name) = self.plan.base.member(removed).and_then(|old| old.name.as_ref())
+        if let Some(name) = self.plan.member(removed).and_then(|old| old.name.as_ref())
             && let Some(new) =
                 observation.members.iter().find(|new| new.name.as_ref() == Some(name))
             && !out_of_service.contains(&new.id)
@@ -252,7 +252,7 @@ impl<'p> AuxiliaryTaskContext<'_, 'p> {
     }
 
     fn start_api_server(&self) -> Option<AuxiliaryTask<'p>> {
-        let done = self.planned()?.id - 1;
+        let done = self.planned()?.position - 1;
         self.state.api_servers.next_start(self.progress, done).map(AuxiliaryTask::StartApiServer)
     }
 
@@ -278,7 +278,7 @@ impl<'p> AuxiliaryTaskContext<'_, 'p> {
 
     fn stop_api_servers(&self) -> Option<AuxiliaryTask<'p>> {
         let is_due = self.plan.paused_api_servers().next().is_some()
-            && self.planned()?.id <= self.plan.first_start_of_restored()?.id
+            && self.planned()?.position <= self.plan.first_start_of_restored()?.position
             && !self.state.api_servers.has_stopped;
         is_due.then_some(AuxiliaryTask::StopApiServers)
     }
@@ -336,7 +336,7 @@ impl<'p> AuxiliaryTaskContext<'_, 'p> {
 
         let is_down = plan.is_recovery() && self.progress.last_observation.leader.is_none();
         let is_due = |start: &&Step| {
-            start.id > done
+            start.position > done
                 && plan.step_after_prepare(start) <= done + 1
                 && !(is_down && plan.is_join(start))
                 && self.state.prepare.is_due(&start.action.member)
@@ -389,7 +389,7 @@ impl<'p> AuxiliaryTaskContext<'_, 'p> {
         }
 
         let wipes = self.plan.steps.iter().filter(|step| step.op().deletes_data());
-        wipes.filter(|wipe| !self.state.checked_wipes.contains(&wipe.id)).find_map(|wipe| {
+        wipes.filter(|wipe| !self.state.checked_wipes.contains(&wipe.position)).find_map(|wipe| {
             let member = self.progress.last_observation.member(wipe.member_id?)?;
             let why = prepared.reason_to_keep_data(self.plan, member.id)?;
             (why != WhyUnverified::IsDown).then_some(AuxiliaryTask::CheckKeepsData(wipe, why))

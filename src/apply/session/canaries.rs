@@ -96,7 +96,7 @@ impl<'a> CanaryGate<'a, '_> {
 
         let canaries = &self.changed.canaries;
         let may_wait = !plan.min_healthy_time().is_zero();
-        let has_rolling_start = plan.rolling_starts().any(|start| start.id > self.steps_done);
+        let has_rolling_start = plan.rolling_starts().any(|start| start.position > self.steps_done);
         let mut watches = Vec::new();
         for member in self.other_members() {
             let Some(tracked) = self.changed.tracked.get(&member.id) else { continue };
@@ -158,7 +158,7 @@ impl<'a> CanaryGate<'a, '_> {
             let name = plan.name(member);
             return plan
                 .steps_of(&name)
-                .any(|step| step.id <= self.steps_done && step.op().starts());
+                .any(|step| step.position <= self.steps_done && step.op().starts());
         };
         if member.health == Health::Unstarted {
             return false;

@@ -110,8 +110,8 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         let Some(start) = &self.history.last_start else { return false };
         let Some(live) = self.started_member() else { return false };
 
-        let is_current =
-            start.next_probe.is_some() && start.job.step == Some(self.history.steps_done + 1);
+        let is_current = start.next_probe.is_some()
+            && start.job.step == Some(self.plan.finished_steps() + self.history.steps_done + 1);
         if !is_current || start.job.is_new() || live.health != Health::Healthy {
             return false;
         }

@@ -88,7 +88,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         wipe: &Step,
         why: WhyUnverified,
     ) -> Result<(), Finding> {
-        self.auxiliary.checked_wipes.insert(wipe.id);
+        self.auxiliary.checked_wipes.insert(wipe.position);
         let Some(job) = Job::for_step(self.plan, wipe, &self.progress.last_observation) else {
             return Ok(());
         };

@@ -1,6 +1,6 @@
 //! When a run reads and writes the cluster's record of the last apply.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::future::OptionFuture;
 
@@ -9,18 +9,21 @@ use crate::apply::session::ApplySession;
 use crate::apply::session::changed_members::StartedWith;
 use crate::apply::session::settings::SettingsState;
 use crate::base::finding::{Code, Finding};
-use crate::live::backend::{Backend, Etcd as _};
+use crate::live::backend::records::last_apply::{
+    self, ApplyAuthor, ApplyStateToRecord, RecordDestination,
+};
+use crate::live::backend::records::{deferred, installs, out_of_service};
+use crate::live::backend::{Backend, Clock as _, Etcd as _};
 use crate::live::etcd::lock::key_unavailable;
-use crate::live::records::last_apply::{self, ApplyAuthor, ApplyStateToRecord, RecordDestination};
-use crate::live::records::{deferred, installs, out_of_service};
 use crate::model::cluster::member::{MemberId, Name};
 use crate::model::cluster::observation::{LastApply, Observation};
 use crate::model::cluster::op::Op;
-use crate::model::record::intent::{BegunRecovery, Intent, Restarted};
+use crate::model::record::intent::{BegunRecovery, CleanedUp, Intent, Restarted, Until};
 use crate::model::record::last_change::LastChange;
 use crate::model::record::reviewed_scope::ReviewedScope;
 use crate::model::topology::Hook;
 use crate::plan::caveats::Caveat;
+use crate::plan::change_id::effect;
 use crate::plan::outline::outline_without;
 use crate::plan::purpose::PlanPurpose;
 use crate::planner::progress::done::earlier_restarts::ProcessComparison;
@@ -48,6 +51,16 @@ pub(super) struct RecordState {
     pub inherited_joins: BTreeSet<Name>,
     /// Whether the operator was told that the record is queued on this machine.
     was_deferred: bool,
+    /// The record of the change as earlier runs have left it, if this run continues that change.
+    begun: Option<Intent>,
+    /// The value of `--until`.
+    until: Option<usize>,
+    /// What an earlier `--until` has meant.
+    earlier_until: Option<Until>,
+    /// The clean-ups that earlier runs have done.
+    cleaned_up: CleanedUp,
+    /// When this run or an earlier one has seen each member's defragmentation done.
+    defragmented: BTreeMap<MemberId, String>,
 }
 
 /// How the cluster's record of the last apply relates to this run's change.
@@ -72,6 +85,10 @@ pub(super) enum ApplyRecordStatus {
 }
 
 impl RecordState {
+    pub(super) fn new(until: Option<usize>) -> Self {
+        Self { until, ..Self::default() }
+    }
+
     /// Whether the record must be read, for the first time or again. Without a quorum, the run may have read an
     /// outdated record, and had no lock to keep it from changing.
     pub(super) fn must_be_read(&self, observation: &Observation) -> bool {
@@ -100,14 +117,22 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
 
         let earlier = earlier?;
         let own = self.plan.intent(Restarted::default());
+        // The same plan runs again: it was saved, or nothing has changed since it was last made.
+        let last_plan = observation.last_apply.as_ref().map(|last| last.plan_id.as_str());
+        let is_repeated = |earlier: &&Intent| {
+            earlier.is_same_change(&own)
+                || (self.plan.continues() && last_plan == Some(&self.plan.plan_id))
+        };
+        let repeated = earlier.as_ref().filter(is_repeated);
+        self.record.begun =
+            earlier.clone().filter(|it| self.plan.continues() && it.has_same_file(&own));
+
         let mut continues_reboots = false;
         if self.plan.reboots_hosts() {
             let reboots = last_apply::reboots(&*self.etcd, observation).await?;
             continues_reboots = !reboots.0.is_empty();
             self.inherit_reboots(reboots);
-        } else if let Some(earlier) = &earlier
-            && earlier.is_same_change(&own)
-        {
+        } else if let Some(earlier) = repeated {
             self.progress.inherit(earlier, observation);
             self.choose_canaries();
             self.auxiliary.prepared.hashed.clone_from(&earlier.hashed);
@@ -117,6 +142,14 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             Box::pin(self.inherit_snapshots(earlier, observation)).await;
         }
         if let Some(earlier) = &earlier {
+            // A removed member can give no other hash.
+            let removed = earlier.hashed.iter().filter(|id| self.plan.clean_up_of(**id).is_some());
+            self.auxiliary.prepared.hashed.extend(removed);
+            self.record.earlier_until.clone_from(&earlier.until);
+            if repeated.is_some() || self.plan.continues() {
+                self.record.cleaned_up = earlier.cleaned_up.clone().unwrap_or_default();
+                self.record.defragmented.extend(earlier.defragmented.clone());
+            }
             self.auxiliary.conversions.0.extend(&earlier.converted);
             self.auxiliary.skips.required = earlier.required_restarts(&own);
             // Another file or kind of plan may be the repair of an API server, and must not wait for it.
@@ -132,7 +165,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         self.record.recovery = restore.and_then(|intent| intent.recovery());
 
         self.inherit_settings(settings.ok(), observation);
-        if let Some(earlier) = earlier.as_ref().filter(|earlier| earlier.is_same_change(&own)) {
+        if let Some(earlier) = repeated {
             self.inherit_joins(earlier, observation);
         }
         self.continue_review_without_hosts(&scope);
@@ -203,8 +236,12 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         let ends_with_hook = own.steps.is_empty()
             && earlier.is_some_and(|it| it.has_same_file(own) && !it.is_upkeep());
 
-        let is_begun =
-            continues_reboots || ends_restart || ends_with_hook || has_same_steps || continues_plan;
+        let is_begun = self.plan.continues()
+            || continues_reboots
+            || ends_restart
+            || ends_with_hook
+            || has_same_steps
+            || continues_plan;
         self.record.status =
             if is_begun { ApplyRecordStatus::Inherited } else { ApplyRecordStatus::Other };
     }
@@ -265,14 +302,50 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         restarts.filter_map(|step| step.member_id).filter(|id| !is_begun(id)).collect()
     }
 
-    /// Returns this run's intent, with its progress so far.
+    /// Notes the time of each defragmentation that the last observation has shown to be done.
+    pub(super) fn note_defragmentations(&mut self) {
+        for step in self.plan.steps.iter().filter(|it| matches!(it.op(), Op::Defragment { .. })) {
+            if let Some(id) =
+                step.member_id.filter(|_| self.progress.finished_upkeep.contains(&step.action))
+            {
+                self.record.defragmented.entry(id).or_insert_with(|| self.etcd.date());
+            }
+        }
+    }
+
+    fn cleaned_up(&self) -> CleanedUp {
+        let mut all = self.record.cleaned_up.clone();
+        for step in self.plan.steps.iter().filter(|step| self.progress.done.contains(&step.action))
+        {
+            let is_removed = |id: &MemberId| self.progress.last_observation.member(*id).is_none();
+            let Some(id) = step.member_id.filter(is_removed) else { continue };
+            all.stopped.extend(matches!(step.op(), Op::Stop { .. }).then_some(id));
+            all.cleared.extend(step.op().clears_data().then_some(id));
+        }
+        all
+    }
+
+    /// Returns what `--until` means. A repeated one keeps its first meaning, and so does one that is left out.
+    fn until(&self) -> Option<Until> {
+        let earlier =
+            self.record.earlier_until.clone().filter(|_| self.plan.requires().pause.is_some());
+        let Some(step) = self.record.until.filter(|step| earlier.iter().all(|it| it.step != *step))
+        else {
+            return earlier;
+        };
+        let allowed = self.plan.steps.iter().take(self.plan.steps_until(step)?);
+        Some(Until { step, effects: allowed.filter_map(effect).collect() })
+    }
+
+    /// Returns the record of the change, with this run's progress so far.
     pub(super) fn intent(&self) -> Intent {
         let scope = self.plan.scope();
         let earlier = self.record.earlier_change.as_ref();
         let is_file_unchanged = earlier.is_some_and(|it| it.finished && it.topology == scope.file);
         let is_change = self.plan.purpose() == PlanPurpose::Change;
         let planned = self.plan.intent(self.successful_restarts());
-        Intent {
+        let members = self.flags.members.as_ref();
+        let own = Intent {
             not_started: self.restarts_not_begun(),
             skippable_restarts: &planned.skippable_restarts - &self.auxiliary.skips.required,
             hashed: self.auxiliary.prepared.hashed.clone(),
@@ -281,10 +354,18 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             scopes: self.record.continued.iter().cloned().chain([scope]).collect(),
             reboots: self.auxiliary.reboots.record.clone(),
             ready_api_servers: self.auxiliary.api_servers.were_ready.clone(),
-            replace: self.flags.replace.clone(),
+            replace: members.map_or_default(|named| named.replace.clone()),
+            restart: members.map(|named| named.restart.clone()),
+            cleaned_up: Some(self.cleaned_up()),
+            defragmented: self.record.defragmented.clone(),
+            until: self.until(),
             continued_recovery: self.record.recovery.clone(),
             undo: is_change.then(|| self.plan.file_undo(is_file_unchanged)),
             ..planned
+        };
+        match &self.record.begun {
+            Some(begun) => begun.continued_with(own),
+            None => own,
         }
     }
 

@@ -29,7 +29,8 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         if !is_stop || !moves_only_voter(self.plan) || observation.leader.is_none() {
             return Ok(());
         }
-        self.backend.hosts().record_outage(Some(&outage_record(self.plan, observation))).await
+        let record = outage_record(self.plan, self.intent(), observation);
+        self.backend.hosts().record_outage(Some(&record)).await
     }
 
     /// Loads the last observation of an earlier run, if that run stopped the only voter to move it.

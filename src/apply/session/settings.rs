@@ -6,8 +6,8 @@ use std::mem;
 use crate::apply::operator::Operator;
 use crate::apply::session::ApplySession;
 use crate::base::finding::Finding;
+use crate::live::backend::records::last_apply;
 use crate::live::backend::{Backend, HostOperations as _};
-use crate::live::records::last_apply;
 use crate::model::cluster::action::Action;
 use crate::model::cluster::member::{MemberId, Name};
 use crate::model::cluster::observation::Observation;
@@ -129,7 +129,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     pub(super) fn confirm_starts(&mut self) {
         for step in &self.plan.steps {
             let is_skipped = step.member_id.is_some_and(|id| self.progress.restarts.is_skipped(id));
-            let is_inherited = step.id <= self.history.steps_done
+            let is_inherited = step.position <= self.history.steps_done
                 && self.record.inherited_joins.contains(&step.action.member)
                 && self.plan.is_first_start_of_learner(step);
             if !is_skipped && !is_inherited && !self.progress.done.contains(&step.action) {
@@ -145,7 +145,8 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
                 let keys = self.plan.changed_settings(step).into_iter().map(|it| it.key).collect();
                 self.record.settings.current.given.disprove(id, &entry, &keys);
             } else if is_skipped
-                || (step.id <= self.history.steps_done && self.has_made_the_process(&step.action))
+                || (step.position <= self.history.steps_done
+                    && self.has_made_the_process(&step.action))
             {
                 self.record.settings.current.given.confirm(id, &entry);
                 let mut dropped = self.plan.managed_settings(step).dropped;

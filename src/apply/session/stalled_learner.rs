@@ -36,7 +36,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         start: &Job,
         began: Duration,
     ) -> Result<(), Finding> {
-        let step = self.plan.steps.iter().find(|step| Some(step.id) == start.step);
+        let step = self.plan.steps.iter().find(|step| Some(step.number) == start.step);
         let url = start.entry.iter().flat_map(|it| &it.client_urls).find(|url| !url.is_socket());
         let (Some(step), Some(url), Some(learner)) = (step, url, &start.live) else {
             return Ok(());

@@ -165,12 +165,12 @@ fn say_how_to_continue(
     apply: ClusterApply<'_>,
 ) {
     let ClusterApply { args, console, .. } = apply;
-    let done = progress.done;
-    let all = progress.steps.len();
+    let ProgressView { earlier, done, .. } = *progress;
+    let (finished, all) = (earlier + done, earlier + progress.steps.len());
     let standing = state(plan, ending.aftermath.standing, "may still be running");
-    let left = if done < all { " Left:" } else { "" };
-    console.note(format!("Stopped after {done} of {all} steps. {standing}.{left}"));
-    for (number, step) in (1..).zip(&progress.steps).skip(done) {
+    let left = if finished < all { " Left:" } else { "" };
+    console.note(format!("Stopped after {finished} of {all} steps. {standing}.{left}"));
+    for (number, step) in (earlier + 1..).zip(&progress.steps).skip(done) {
         console.note(format!("   {number:>2}  {step}"));
     }
 

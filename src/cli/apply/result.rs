@@ -217,7 +217,7 @@ impl ApplyResult {
         self.change_id = plan.change_id().map(str::to_owned);
 
         let steps = plan.steps.iter().map(|step| StepName {
-            id: step.id,
+            id: step.number,
             member: step.action.member.clone(),
             title: bare(&checked_title(plan, step)),
         });

@@ -17,7 +17,7 @@ use crate::cli::fleet::{self, Fleet, FleetFile};
 use crate::cli::plan::{find_duplicates, with_duplicates};
 use crate::cli::planning::{plan_file, request};
 use crate::cli::{Exit, block_on};
-use crate::live::records::last_apply;
+use crate::live::backend::records::last_apply;
 use crate::model::record::last_change::LastChange;
 use crate::model::record::reviewed_scope::ReviewedScope;
 use crate::plan::Plan;

@@ -62,8 +62,9 @@ impl Desk for Terminal<'_> {
     /// Fails if `--until` is beyond the last step.
     fn options(&self, plan: &Plan) -> Result<RunOptions, Finding> {
         let args = self.apply.args;
-        if let Some(until) = args.until.filter(|until| *until > plan.steps.len()) {
-            let message = format!("there is no step {until}: the plan has {}", plan.steps.len());
+        if let Some(until) = args.until.filter(|until| plan.steps_until(*until).is_none()) {
+            let last = plan.finished_steps() + plan.steps.len();
+            let message = format!("there is no step {until}: the plan has {last}");
             return Err(Code::Usage.error(message));
         }
 

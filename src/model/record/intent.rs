@@ -40,8 +40,8 @@ pub struct Restarted {
     pub(crate) skipped: BTreeSet<MemberId>,
 }
 
-/// The inputs and progress of an unfinished apply. Its steps are planned again from the operator's own file, and only
-/// compared with these, so whoever can write to the cluster cannot add a step.
+/// The inputs and progress of an unfinished change, over all of its runs. A later plan takes only facts from it, and its
+/// steps from the operator's own file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Intent {
@@ -54,7 +54,7 @@ pub struct Intent {
     /// A digest of the slow digests of the topology's secret settings. Absent if it has none, and before 0.8.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) secrets_digest: Option<String>,
-    /// The plan's steps.
+    /// The steps: those that earlier runs have finished, and then those of the last plan.
     pub(crate) steps: Vec<Action>,
     /// The progress of the plan's restarts.
     pub(crate) restarted: Restarted,
@@ -118,6 +118,42 @@ pub struct Intent {
     /// The keys to delete after the last step. A later plan shows them, and each host is checked before it loses any.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) delete_keys: Vec<KeyDeletion>,
+    /// The members that an earlier change has removed, and whose hosts the steps clean up.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) removed: Vec<LiveMember>,
+    /// How far the hosts of removed members are cleaned up. Before 0.9, only a later step that is done shows that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) cleaned_up: Option<CleanedUp>,
+    /// The names that the last run was given for `--restart`. Absent for a saved plan, and before 0.9.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) restart: Option<BTreeSet<Name>>,
+    /// When each member was defragmented.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) defragmented: BTreeMap<MemberId, String>,
+    /// What the last `--until` has meant.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) until: Option<Until>,
+}
+
+/// The removed members whose hosts a run has worked on.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub(crate) struct CleanedUp {
+    /// Their processes are stopped and disabled.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub stopped: BTreeSet<MemberId>,
+    /// Their data is deleted or renamed.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub cleared: BTreeSet<MemberId>,
+}
+
+/// What an `--until` has allowed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub(crate) struct Until {
+    /// The value of the flag.
+    pub step: usize,
+    /// The effects of the steps up to that one, as in a change id.
+    pub effects: BTreeSet<String>,
 }
 
 /// What a recovery has left behind, and what it has restored.
@@ -213,8 +249,35 @@ impl Intent {
         if let Some(id) = self.new_names.get(name) {
             return self.base.member(*id);
         }
-        let mut members = self.base.members.iter();
-        members.find(|old| old.name.as_ref() == Some(name) || old.id.to_string() == **name)
+        let named = self.base.members.iter().find(|old| old.name.as_ref() == Some(name));
+        let mut all = self.base.members.iter().chain(&self.removed);
+        // A new member may join under the name of one that an earlier change has removed.
+        let joins =
+            |step: &Action| step.member == *name && matches!(step.op(), Op::AddLearner { .. });
+        let removed = self.removed.iter().find(|old| old.name.as_ref() == Some(name));
+        named
+            .or_else(|| all.find(|old| old.id.to_string() == **name))
+            .or(removed.filter(|_| !self.steps.iter().any(joins)))
+    }
+
+    /// Whether a start gives its member new settings, a new version or a new name.
+    pub(crate) fn changes_member(&self, start: &Action) -> bool {
+        self.old_member(&start.member).is_some_and(|old| {
+            let versions = start.op().started_version(None).zip(old.version);
+            self.with_new_settings.contains(&old.id)
+                || versions.is_some_and(|(new, old)| new != old)
+                || old.name.as_ref() != Some(&start.member)
+        })
+    }
+
+    /// Returns the names given to `--restart`. Where those are not recorded, they are the members that restart for no other
+    /// known reason.
+    pub(crate) fn named_restarts(&self) -> BTreeSet<Name> {
+        self.restart.clone().unwrap_or_else(|| {
+            let plain =
+                self.steps.iter().filter(|it| it.op().restarts() && !self.changes_member(it));
+            plain.map(|step| step.member.clone()).collect()
+        })
     }
 
     /// Whether the apply has requested or completed a restart of this member, or a reboot of its host.

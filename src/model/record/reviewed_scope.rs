@@ -39,11 +39,6 @@ impl ReviewedScope {
         sha256(json::write(self).as_bytes()).chars().take(CHANGE_ID_LENGTH).collect()
     }
 
-    /// Returns the id that etcdplan 0.2 gave this change, which did not cover the old values.
-    pub(crate) fn id_without_old_values(&self) -> String {
-        Self { old_values: GivenSettings::default(), ..self.clone() }.id()
-    }
-
     /// Whether approving this change also approves `rest`, because `rest` does nothing more and is at least as safe.
     pub(crate) fn covers(&self, rest: &Self) -> bool {
         (self.cluster.is_none() || self.cluster == rest.cluster)

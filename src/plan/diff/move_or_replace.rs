@@ -10,6 +10,8 @@ use crate::model::evidence::given_settings::settings_of;
 use crate::model::topology::{DataPolicy, MemberSpec, Topology};
 use crate::plan::diff::{ChangeKind, Requests};
 
+pub(super) const MOVES: &str = "its data goes to another host";
+
 /// Returns the kind of change that makes a live member match its entry, and the reason. The change that fixes the most
 /// takes precedence.
 pub(super) fn difference(
@@ -40,7 +42,7 @@ pub(super) fn difference(
         (started && asked.replace.contains(&wanted.name), Replace, "asked for by --replace"),
         (live.health == Health::Wiped, Replace, "its data is lost"),
         (demoted, Demote, "a voter becomes a learner only as a new member"),
-        (stays && is_copied && has_data_to_move, Move, "its data goes to another host"),
+        (stays && is_copied && has_data_to_move, Move, MOVES),
         (stays && readdressed && machine != Machine::Other, Readdress, "its peer URLs differ"),
         (
             readdressed && is_copied,

@@ -262,12 +262,6 @@ fn may_write(topology: &Topology, facts: &HostFacts) -> bool {
     topology.host.settings == SettingsPolicy::Write && facts.stored.is_some()
 }
 
-/// Returns the members that an unfinished apply of this file restarts, or `None` if there is no such apply.
-pub(crate) fn begun_restarts(topology: &Topology, recording: &Recording) -> Option<BTreeSet<Name>> {
-    let intent = recording.evidence.intent.as_ref().filter(|intent| !intent.is_upkeep())?;
-    intent.is_for(topology).then(|| intent.restarts())
-}
-
 /// Adds hints for repairing the member that is down. A plan that repairs a member is never refused for drift.
 fn with_repairs(finding: Finding, down: &LiveMember) -> Finding {
     finding

@@ -17,11 +17,11 @@ use crate::plan::diff::pair::{fits, kept, pair};
 use crate::plan::start_settings::resolution::{ProcessSettings, ReportedQuota, SettingsEvidence};
 use crate::plan::start_settings::skippable::are_unrecorded;
 use crate::plan::start_settings::{keeps_originals, whole_lists};
-use crate::planner::continuation::manual_restarts;
 use crate::planner::draft::PlanDraft;
 use crate::planner::drift::on_hosts::HostComparison;
 use crate::planner::host_readiness::preflight::reverts::probed_settings;
-use crate::planner::inputs::{BegunRestarts, Planner};
+use crate::planner::inputs::Planner;
+use crate::planner::progress::done::earlier_restarts::restarted_by_hand;
 use crate::planner::repairs::may_be_down_for_its_settings;
 use crate::planner::request::DriftMode;
 use crate::planner::situation::Situation;
@@ -37,7 +37,7 @@ pub(crate) fn record(planner: Planner<'_>) -> Option<SettingsBase> {
 
 /// Resolves the settings of each live member. `processes` has the comparison with the file, by member.
 fn resolve(planner: Planner<'_>, processes: &BTreeMap<MemberId, ProcessSettings>) -> SettingsBase {
-    let Planner { file, recording, request, situation } = planner;
+    let Planner { file, recording, request, situation, .. } = planner;
     let kept = kept(file, &recording.live);
 
     let mut base = recording.evidence.recorded_settings();
@@ -54,7 +54,7 @@ fn resolve(planner: Planner<'_>, processes: &BTreeMap<MemberId, ProcessSettings>
     }
 
     let sites = recording.evidence.hosts.as_ref().filter(|_| request.drift.reads_hosts());
-    let is_change = matches!(situation, Situation::Change(_) | Situation::Continuation(_));
+    let is_change = matches!(situation, Situation::Change(_));
     for entry in &file.members {
         for live in recording.live.members.iter().filter(|live| fits(entry, live)) {
             let id = live.id;
@@ -93,19 +93,7 @@ pub(crate) fn drifted(
     draft: &mut PlanDraft,
     planner: Planner<'_>,
     on_hosts: &HostComparison,
-    begun: Option<&BegunRestarts>,
 ) -> Result<BTreeSet<Name>, Vec<Finding>> {
-    if let Some(begun) = begun {
-        if on_hosts.mode == DriftMode::Refresh && planner.recording.evidence.unread_keys.is_some() {
-            return Ok(begun.members.clone());
-        }
-
-        // The intent's record already includes what the hosts showed when that apply began.
-        let in_record = compare(draft, planner, &HostComparison::default())?;
-        return Ok(&in_record & &begun.members);
-    }
-
-    // A new apply restarts each member whose record or host differs from the file.
     let mut drifted = compare(draft, planner, on_hosts)?;
     drifted.extend(on_hosts.restarts.keys().cloned());
     Ok(drifted)
@@ -180,7 +168,7 @@ fn with_processes(
     on_hosts: &HostComparison,
 ) -> SettingsBase {
     let Planner { file, recording, .. } = planner;
-    let started_here = manual_restarts::on_this_machine(file, recording);
+    let started_here = restarted_by_hand(file, recording);
     // A plan lists a restart that its run may skip, so that a plan from a recording has the same id. But such a restart
     // must not get the plan refused.
     let may_restart_needlessly = !file.has_never_compared()

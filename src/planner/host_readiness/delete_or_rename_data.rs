@@ -97,7 +97,7 @@ impl CompletedPreparations {
         plan: &Plan,
         member: MemberId,
     ) -> Option<WhyUnverified> {
-        if !plan.base.member(member)?.health.may_run() {
+        if !plan.member(member)?.health.may_run() {
             return plan.renames_unseen_data_of(member).then_some(WhyUnverified::IsDown);
         }
         if self.skips_hashes {
@@ -141,7 +141,7 @@ impl Plan {
     /// Returns the members that the plan wipes while they are down, so that their data cannot be compared.
     fn unseen_wipes(&self) -> impl Iterator<Item = &LiveMember> {
         let wipes = self.steps.iter().filter(|step| step.op().deletes_data());
-        let members = wipes.filter_map(|step| self.base.member(step.member_id?));
+        let members = wipes.filter_map(|step| self.member(step.member_id?));
         // A member without a name has never served.
         members.filter(|member| member.name.is_some() && !member.health.may_run())
     }

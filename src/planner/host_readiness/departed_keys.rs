@@ -77,7 +77,7 @@ pub(crate) fn keep_admin_keys(plan: &Plan, deletions: &mut Vec<KeyDeletion>) -> 
 
 /// Returns the generated keys of the member that a step removes, or moves to another host.
 fn of_step(plan: &Plan, step: &Step, hosts: &MemberSites) -> Option<KeyDeletion> {
-    let member = plan.base.member(step.member_id?)?;
+    let member = plan.member(step.member_id?)?;
     let site = hosts
         .0
         .iter()

@@ -77,7 +77,7 @@ pub(super) fn warning(plan: &Plan) -> Finding {
 /// Returns the version to which the plan upgrades or downgrades.
 pub(super) fn new_version(plan: &Plan) -> Option<Version> {
     plan.steps.iter().find_map(|step| {
-        let running = plan.base.member(step.member_id?)?.version?;
+        let running = plan.member(step.member_id?)?.version?;
         step.op().started_version(None).filter(|next| *next != running)
     })
 }

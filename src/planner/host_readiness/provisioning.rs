@@ -120,7 +120,7 @@ pub(crate) fn needs<'a>(plan: &'a Plan, hosts: &'a HostSection) -> Vec<Need<'a>>
     let (jobs, mut needs) = (Job::all(plan), Vec::new());
     for entry in &plan.topology.members {
         let start = plan.steps_of(&entry.name).find(|step| step.op().starts());
-        let job = start.and_then(|start| jobs.iter().find(|job| job.step == Some(start.id)));
+        let job = start.and_then(|start| jobs.iter().find(|job| job.step == Some(start.number)));
         let of_entry = || hosts.sites.of_entry(&entry.name)?.facts().ok();
         let Some(facts) = job.and_then(|job| hosts.sites.facts_of(job)).or_else(of_entry) else {
             continue;

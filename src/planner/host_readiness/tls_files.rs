@@ -37,7 +37,7 @@ use schedule::{Schedule, describe, is_repair};
 pub(crate) use authorities::keeps_clients_from_peers;
 pub(crate) use expired_ca::restart_job;
 pub(crate) use members::runs_member;
-pub(crate) use schedule::{is_vital, unread_renewals};
+pub(crate) use schedule::unread_renewals;
 
 /// What the `tls` section asks of one plan.
 #[derive(Debug, Default)]

@@ -231,7 +231,7 @@ fn wrong_types(settings: &MemberSettings) -> impl Iterator<Item = SettingProblem
 fn stops_for_new_settings(plan: &Plan, entry: &MemberSpec) -> bool {
     !plan.is_recovery()
         && plan.steps_of(&entry.name).any(|step| {
-            let live = step.member_id.and_then(|id| plan.base.member(id));
+            let live = step.member_id.and_then(|id| plan.member(id));
             step.op().applies_settings()
                 && live.is_some_and(|live| live.health.may_run())
                 && (plan.settings_base().is_none() || !plan.changed_settings(step).is_empty())

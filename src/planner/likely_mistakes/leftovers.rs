@@ -63,7 +63,7 @@ impl FinishedWork<'_> {
         if !matches!(job.op(), Op::Stop { .. }) {
             return false;
         }
-        let old = job.live.as_ref().and_then(|live| self.plan.base.member(live.id));
+        let old = job.live.as_ref().and_then(|live| self.plan.member(live.id));
         let urls = old.map(|old| &old.peer_urls).or(job.entry.as_ref().map(|it| &it.peer_urls));
         let is_listed = self.live.members.iter().any(|member| Some(&member.peer_urls) == urls);
         // A plan that only pauses has yet to start a member there.
@@ -127,7 +127,7 @@ pub(super) fn skipped_stop(plan: &Plan, action: &Action) -> Option<Job> {
         return None;
     }
 
-    let at = &plan.topology.place_of(plan.base.member(step.member_id?)?);
+    let at = &plan.topology.place_of(plan.member(step.member_id?)?);
     let skipped = Step { action: Op::Stop { at: at.clone() }.on(&action.member), ..step.clone() };
     Job::for_step(plan, &skipped, &plan.base)
 }

@@ -147,7 +147,7 @@ fn removed_variables(plan: &Plan, to: Version) -> Vec<Finding> {
     };
     // The start of a member that is down must not wait for an edit of the file.
     let starts = plan.steps.iter().filter(|step| step.op().starts());
-    let mut started = starts.filter_map(|step| plan.base.member(step.member_id?));
+    let mut started = starts.filter_map(|step| plan.member(step.member_id?));
     let usage = if started.any(|member| member.health.serves()) {
         SettingUse::Required
     } else {

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | joins | `addLearner`, `start`, `promote` |
 //! | leaves | `remove`, `stop`, and `wipe` if the new member needs its directory |
+//! | has left | what it still needs of `stop` and `wipe` |
 //! | stays | what it needs of `updatePeerURLs`, `stop`, `moveData`, `start`, `restart`, `promote` |
 
 use std::borrow::Cow;
@@ -36,7 +37,7 @@ pub fn sequences<'a>(change: &'a Change, plan: &'a Plan) -> Vec<Sequence<'a>> {
     if let (Some(new), Some(old)) = (wanted, live)
         && !change.kind.removes()
     {
-        return vec![sequence(wanted, live, stay(change, new, old, &plan.topology))];
+        return vec![sequence(wanted, live, stay(change, new, old, plan))];
     }
 
     let joining = wanted.map(|new| sequence(wanted, None, join(new)));
@@ -84,22 +85,25 @@ fn leave(change: &Change, old: &LiveMember, plan: &Plan) -> Vec<Step> {
         "a removed etcd exits, and systemd would restart it"
     };
 
+    let clean_up = plan.clean_up_of(old.id);
+    let stops = (wipes || old.health.may_run()) && clean_up.is_none_or(|it| !it.is_stopped);
     steps(
         &change.member,
         [
-            (true, Op::Remove, change.reason.clone()),
-            (wipes || old.health.may_run(), Op::Stop { at: at.clone() }, why_it_stops.into()),
+            (clean_up.is_none(), Op::Remove, change.reason.clone()),
+            (stops, Op::Stop { at: at.clone() }, why_it_stops.into()),
             (wipes, Op::Wipe { at: at.clone() }, "its data must not be reused".into()),
         ],
     )
 }
 
 /// Returns the steps for a member that keeps its id.
-fn stay(change: &Change, new: &MemberSpec, old: &LiveMember, topology: &Topology) -> Vec<Step> {
+fn stay(change: &Change, new: &MemberSpec, old: &LiveMember, plan: &Plan) -> Vec<Step> {
     use ChangeKind::{Keep, Move, Readdress, Rename, Restart, Upgrade};
 
     let readdressed = new.peer_urls != old.peer_urls;
-    let moves = change.kind == Move;
+    let (topology, moves) = (&plan.topology, change.kind == Move);
+    let copies = moves && plan.begun_move_of(old.id).is_none_or(|begun| !begun.is_copied);
     // With one or two voters, stopping one loses the quorum that the update needs.
     let update_first = !moves || topology.voters().count() <= 2;
     // A member that looks dead may be hung, so a requested restart is never reduced to a start.
@@ -122,8 +126,8 @@ fn stay(change: &Change, new: &MemberSpec, old: &LiveMember, topology: &Topology
         &change.member,
         [
             (readdressed && update_first, update.clone(), known.into()),
-            (moves, stop, "its data is copied while nothing writes to it".into()),
-            (moves, move_data, reason()),
+            (copies, stop, "its data is copied while nothing writes to it".into()),
+            (copies, move_data, reason()),
             (
                 readdressed && !update_first,
                 update,

@@ -43,6 +43,8 @@ enum ChangePhase {
     Shrink,
     #[strum(serialize = "restarts come last: a restarted voter delays an addition by 5 s")]
     Restart,
+    #[strum(serialize = "a host that may be gone is cleaned up last")]
+    CleanUp,
 }
 
 /// Builds the dependency graph of all changes, preferring to restart the members in `first` before the others, in that
@@ -61,7 +63,14 @@ pub(crate) fn with_first_restarts<'p>(
         let is_learner = plan.wanted(change).is_some_and(|wanted| wanted.role == Role::Learner);
         let ahead = first.iter().take_while(|name| **name != change.member).count();
         let turn = (phase == ChangePhase::Restart).then_some(ahead);
-        (phase, answers, turn, is_leader, is_learner != (phase == ChangePhase::Restart))
+        (
+            phase,
+            change.kind != ChangeKind::CleanUp,
+            answers,
+            turn,
+            is_leader,
+            is_learner != (phase == ChangePhase::Restart),
+        )
     });
 
     let mut graph = Graph::new();
@@ -99,7 +108,11 @@ fn phase(change: &Change, plan: &Plan) -> ChangePhase {
         new.peer_urls == old.peer_urls && !old.peer_urls.shares_host(&old.client_urls)
     });
 
+    let may_be_gone = || sequences(change, plan).iter().any(|it| it.may_be_gone(&plan.topology));
+
     match change.kind {
+        ChangeKind::CleanUp if may_be_gone() => ChangePhase::CleanUp,
+        ChangeKind::CleanUp => ChangePhase::Finish,
         kind if is_down && kind.removes() => ChangePhase::DeadLeave,
         kind if loses_vote_first && kind.removes() => ChangePhase::Shrink,
         _ if is_down => ChangePhase::Finish,
@@ -240,7 +253,10 @@ pub(crate) fn explain(mut graph: Graph<'_>, mut order: Order, plan: &Plan) -> Ve
 fn clean_up_last(graph: &mut Graph<'_>, order: &mut Order, topology: &Topology) {
     let mut clean_ups = Order::new();
     for (node, steps) in &mut *order {
-        if graph[*node].may_be_gone(topology) && steps.len() > 1 {
+        if graph[*node].may_be_gone(topology)
+            && graph[*node].change.kind.removes()
+            && steps.len() > 1
+        {
             graph.add_edge(*node, *node, "a member is removed before its host is cleaned up");
             clean_ups.push((*node, steps.split_off(1)));
         }
@@ -250,8 +266,8 @@ fn clean_up_last(graph: &mut Graph<'_>, order: &mut Order, topology: &Topology) 
 
 /// The backup that the policy requires, preferably from a follower to spare the leader.
 pub(crate) fn backup(plan: &Plan) -> Option<Step> {
-    let dir = plan.topology.policy.backup_before_apply()?;
     let base = plan.base_model();
+    let dir = plan.topology.policy.backup_before_apply().filter(|_| !base.has_backup)?;
     let member = base.healthy_voters().min_by_key(|voter| base.leads(voter))?.clone();
     let action = Op::Backup { dir: dir.to_owned() }.on(&member);
     Some(Step::new(action, "`policy.backupDir` requires a backup before any change"))

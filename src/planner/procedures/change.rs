@@ -8,16 +8,18 @@ use std::mem;
 
 use crate::base::finding::{Code, Finding};
 use crate::base::help::Hint;
-use crate::model::cluster::member::Name;
+use crate::model::cluster::member::{MemberId, Name};
 use crate::model::cluster::observation::Disturbance;
 use crate::model::cluster::op::Op;
 use crate::model::evidence::installs::InstallRecords;
 use crate::model::evidence::recording::Recording;
-use crate::plan::diff::{self, ChangeKind};
+use crate::model::record::pending::PendingWork;
+use crate::plan::diff::{self, Change, ChangeKind};
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::step_safety::NamedEvidence;
-use crate::plan::{Step, assumed_health};
+use crate::plan::{Plan, Step, assumed_health};
 use crate::planner::draft::{PlanDraft, ProposedSteps};
+use crate::planner::order::steps_of_a_change::sequences;
 use crate::planner::order::what_comes_first;
 use crate::planner::procedures::{divergence, reboots};
 use crate::planner::request::ChangeRequest;
@@ -30,8 +32,11 @@ pub(crate) struct ImplicitRestarts<'a> {
     pub drifted: &'a BTreeSet<Name>,
     /// The hosts on which the `install` hook must run again.
     pub untried: &'a InstallRecords,
-    /// The members that restart for their binary or their TLS files, each with the reason.
-    pub for_files: &'a BTreeMap<Name, &'static str>,
+    /// The members that restart for their binary, their TLS files or an unfinished apply, each with the reason.
+    pub others: &'a BTreeMap<Name, &'static str>,
+    pub pending: &'a PendingWork,
+    /// The members that are not restarted for their version alone.
+    pub keep_version: &'a BTreeSet<MemberId>,
     /// The members that restart before the others, in their order.
     pub first: &'a [Name],
 }
@@ -82,13 +87,25 @@ fn steps_of_members(
     restarts: ImplicitRestarts<'_>,
     first: Option<&Op>,
 ) -> Result<Vec<Step>, Vec<Finding>> {
-    draft.changes = diff::between(&draft.topology, &draft.base, &asked.members, restarts.drifted)?;
+    let ImplicitRestarts { drifted, pending, .. } = restarts;
+    let mut compared = draft.base.clone();
+    for member in compared.members.iter_mut().filter(|it| restarts.keep_version.contains(&it.id)) {
+        member.version = None;
+    }
+    draft.changes =
+        diff::with_pending(&draft.topology, &compared, &asked.members, drifted, pending)?;
+    drop_finished_work(draft);
     if asked.reboots {
         reboots::select(draft, recording, restarts.drifted, restarts.untried)?;
     }
     required_hooks::restart_where_untried(draft, restarts.untried);
-    for change in draft.changes.iter_mut().filter(|change| change.kind == ChangeKind::Keep) {
-        if let Some(reason) = restarts.for_files.get(&change.member) {
+    let is_idle = |change: &&mut Change| match change.kind {
+        ChangeKind::Keep => true,
+        ChangeKind::Finish => change.member_id.is_some_and(|id| pending.restarts.contains_key(&id)),
+        _ => false,
+    };
+    for change in draft.changes.iter_mut().filter(is_idle) {
+        if let Some(reason) = restarts.others.get(&change.member) {
             (change.kind, change.reason) = (ChangeKind::Restart, (*reason).into());
         }
     }
@@ -115,6 +132,21 @@ fn steps_of_members(
     }
     divergence::back_up_trusted(&mut steps, &evidence.trust);
     Ok(steps)
+}
+
+/// Forgets the pending work for which the file asks no step.
+fn drop_finished_work(plan: &mut Plan) {
+    let is_idle = |change: &&Change| {
+        change.kind == ChangeKind::CleanUp
+            && sequences(change, plan).iter().all(|it| it.steps.is_empty())
+    };
+    let idle: Vec<_> = plan.changes.iter().filter(is_idle).filter_map(|it| it.member_id).collect();
+    plan.changes.retain(|change| change.member_id.is_none_or(|id| !idle.contains(&id)));
+    plan.requires.clean_ups.retain(|it| !idle.contains(&it.removed.id));
+
+    let moves =
+        |id| plan.changes.iter().any(|it| it.member_id == Some(id) && it.kind == ChangeKind::Move);
+    plan.requires.moving.take_if(|begun| !moves(begun.member));
 }
 
 /// Returns the evidence against which the search for an order judges each step.

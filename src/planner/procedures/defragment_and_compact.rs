@@ -4,6 +4,7 @@
 
 use std::collections::BTreeSet;
 
+use crate::base::amount::seconds;
 use crate::base::finding::{Code, Finding};
 use crate::model::cluster::action::Action;
 use crate::model::cluster::member::{Health, Name, Role};
@@ -20,6 +21,7 @@ use crate::plan::step_safety::NamedEvidence;
 use crate::plan::{Dependency, Plan, Step};
 use crate::planner::draft::{PlanDraft, ProposedSteps};
 use crate::planner::order::what_comes_first;
+use crate::planner::progress::done::restarts::has_expired;
 use crate::planner::request::UpkeepRequest;
 
 /// Proposes the steps of `--defragment` or `--free-space`.
@@ -178,13 +180,21 @@ impl UpkeepPlanner<'_> {
         })
     }
 
-    /// Whether an earlier run has left nothing to free on this member.
+    /// Whether an earlier run has defragmented this member, or has left nothing to free on it.
     fn is_done(&self, member: &LiveMember) -> bool {
         let name = self.plan.name(member);
         let earlier = self.earlier.filter(|earlier| earlier.is_upkeep());
         let had = |is_meant: &dyn Fn(&Action) -> bool| {
             earlier.is_some_and(|intent| intent.steps.iter().any(is_meant))
         };
+
+        let done_at = earlier.and_then(|earlier| seconds(earlier.defragmented.get(&member.id)?));
+        if let Some(at) = done_at.filter(|_| self.plan.continues())
+            && matches!(self.request, UpkeepRequest::Defragment { .. })
+            && !has_expired(Some(at.cast_unsigned() * 1000), &self.plan.base)
+        {
+            return true;
+        }
 
         // Before and during a compaction, the history counts as in use.
         let is_without_history = match self.request {

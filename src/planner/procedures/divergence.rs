@@ -86,9 +86,12 @@ pub(super) fn adapt(graph: &mut Graph<'_>, plan: &Plan, trust: &DataTrust) {
         let is_unproven =
             trust.refusal.is_some() && !trust.trusted.contains(&sequence.change.member);
 
+        let clean_up = sequence.live.and_then(|old| plan.clean_up_of(old.id));
+        let keeps_data = clean_up.map_or(has_no_hash || is_unproven, |it| it.keeps_data);
+
         for step in &mut sequence.steps {
             if let Op::Wipe { at } = step.op()
-                && (has_no_hash || is_unproven)
+                && keeps_data
             {
                 step.action = Op::PutAside { at: at.clone(), cluster: plan.base.cluster_id }
                     .on(&step.action.member);

@@ -6,6 +6,7 @@ use crate::base::finding::Finding;
 use crate::model::cluster::member::{Health, MemberId, Role};
 use crate::model::cluster::observation::{LiveMember, Observation};
 use crate::model::evidence::installs::InstallRecords;
+use crate::model::record::pending::PendingWork;
 use crate::model::topology::{MemberSpec, Topology};
 use crate::plan::Step;
 use crate::plan::diff::pair::as_member;
@@ -36,7 +37,9 @@ pub(super) fn joins(
     let none = ImplicitRestarts {
         drifted: &BTreeSet::new(),
         untried: &InstallRecords::default(),
-        for_files: &BTreeMap::new(),
+        others: &BTreeMap::new(),
+        pending: &PendingWork::default(),
+        keep_version: &BTreeSet::new(),
         first: &[],
     };
     let mut steps =

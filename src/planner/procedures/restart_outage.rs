@@ -8,7 +8,7 @@ use crate::planner::inputs::Planner;
 ///
 /// The cluster must have fewer than three voters before and after the change: a larger cluster may inherit the policy,
 /// and be small only temporarily.
-pub(crate) fn is_allowed(Planner { file, recording, request, situation }: Planner<'_>) -> bool {
+pub(crate) fn is_allowed(Planner { file, recording, request, situation, .. }: Planner<'_>) -> bool {
     let begun = recording.evidence.intent.iter().map(|intent| &intent.base);
     file.policy.allow_outage
         && !request.allow_outage

@@ -18,9 +18,9 @@ use crate::model::cluster::action::Action;
 use crate::model::cluster::observation::{LiveMember, Observation};
 use crate::model::cluster::op::Op;
 use crate::model::evidence::recording::{Evidence, Recording};
-use crate::model::record::intent::Restarted;
+use crate::model::record::intent::Intent;
 use crate::model::topology::Topology;
-use crate::plan::{Plan, assumed_health};
+use crate::plan::{Plan, Step, assumed_health};
 
 /// Whether a member's data must be at its new location: its process has published its URLs from there, or
 /// it has the peer URLs that the plan sets only after the move.
@@ -43,8 +43,10 @@ pub(crate) fn has_moved(plan: &Plan, live: &LiveMember) -> bool {
 pub(crate) fn is_between_hosts(plan: &Plan, done: usize) -> bool {
     let Some(next) = plan.steps.get(done) else { return false };
     let own = || plan.steps_of(&next.action.member);
-    own().any(|step| step.op().moves_data())
-        && own().any(|step| step.id <= done && matches!(step.op(), Op::UpdatePeerUrls { .. }))
+    let is_begun = next.member_id.is_some_and(|id| plan.begun_move_of(id).is_some());
+    let is_updated =
+        |step: &Step| step.position <= done && matches!(step.op(), Op::UpdatePeerUrls { .. });
+    plan.moves(&next.action.member) && (is_begun || own().any(is_updated))
 }
 
 /// Adds hints about an interrupted move to each finding of a lost quorum. A member that a move has stopped must not be
@@ -124,7 +126,8 @@ pub(crate) fn check_is_not_moved_twice(plan: &Plan, now: &Recording) -> Option<F
 /// The members whose hosts a plan may work on, each at the address where its data is. This includes those that an
 /// unfinished apply has removed, because their hosts may not be cleaned up yet.
 pub(crate) fn members_on_hosts(now: &Recording) -> Observation {
-    let earlier = now.evidence.intent.iter().flat_map(|intent| &intent.base.members);
+    let earlier =
+        now.evidence.intent.iter().flat_map(|it| it.base.members.iter().chain(&it.removed));
     let removed = earlier.filter(|old| now.live.member(old.id).is_none()).map(|old| LiveMember {
         health: assumed_health::stopped_if_removed(old.id, &now.live),
         ..old.clone()
@@ -163,18 +166,20 @@ pub(crate) fn moves_only_voter(plan: &Plan) -> bool {
 
 /// Builds the record that lets the next run resume a move of the only voter while etcd is down. It holds the last
 /// observation and the intent, and is kept on the new host.
-pub(crate) fn outage_record(plan: &Plan, observation: &Observation) -> Recording {
-    let intent = Some(plan.intent(Restarted::default()));
+pub(crate) fn outage_record(plan: &Plan, intent: Intent, observation: &Observation) -> Recording {
     let live = Observation { last_apply: None, ..observation.clone() };
     // The run has recorded the name with its intent, and the plan that moves the member back needs it.
     let cluster_name = Some(plan.topology.cluster.name.clone());
-    Recording { live, evidence: Evidence { intent, cluster_name, ..Evidence::default() } }
+    Recording {
+        live,
+        evidence: Evidence { intent: Some(intent), cluster_name, ..Evidence::default() },
+    }
 }
 
 /// Whether an outage record was written for this plan's steps and cluster.
 pub(crate) fn is_outage_of(plan: &Plan, record: &Recording) -> bool {
-    let steps = || plan.steps.iter().map(|step| &step.action);
-    record.evidence.intent.as_ref().is_some_and(|intent| intent.steps.iter().eq(steps()))
+    let steps: Vec<_> = plan.steps.iter().map(|step| step.action.clone()).collect();
+    record.evidence.intent.as_ref().is_some_and(|intent| intent.steps.ends_with(&steps))
         && record.live.cluster_id == plan.base.cluster_id
 }
 

@@ -8,12 +8,12 @@ use crate::model::cluster::member::{Health, MemberId, Name, Role};
 use crate::model::cluster::model::is_same_process;
 use crate::model::cluster::observation::{Disturbance, LiveMember, Observation};
 use crate::model::cluster::op::Op;
-use crate::model::record::intent::Intent;
+use crate::model::record::intent::{CleanedUp, Intent};
 use crate::planner::progress::done::earlier_restarts::{PlainRestart, ProcessComparison};
 
 /// A step of an unfinished apply, with the state of its member at planning time and now.
 #[derive(Clone, Copy)]
-pub(crate) struct RemainingStep<'a> {
+pub(crate) struct RecordedStep<'a> {
     pub action: &'a Action,
     /// The member when the plan was made. Absent if the plan adds it, or renames it and the intent does not record new
     /// names.
@@ -39,7 +39,7 @@ impl Intent {
         &'a self,
         live: &'a Observation,
         seen: &ProcessComparison,
-    ) -> Vec<RemainingStep<'a>> {
+    ) -> Vec<RecordedStep<'a>> {
         // A restore is recorded only after its first start.
         let restore = self.steps.iter().position(|step| step.op().replaces_cluster());
         let steps = self.steps.iter().skip(restore.map_or(0, |index| index + 2));
@@ -61,7 +61,7 @@ impl Intent {
 
     /// The member whose step was next when the apply stopped. A restart that is only repeated does not count.
     pub(crate) fn next_member<'a>(&'a self, live: &'a Observation) -> Option<&'a LiveMember> {
-        let is_repeated = |step: &RemainingStep<'_>| {
+        let is_repeated = |step: &RecordedStep<'_>| {
             step.action.op().restarts()
                 && step.now.is_some_and(|now| self.restarted.done.contains_key(&now.id))
         };
@@ -74,12 +74,16 @@ impl Intent {
         self.steps.iter().any(|it| it.member == *member && it.op().moves_data())
     }
 
-    fn with_member<'a>(&'a self, action: &'a Action, live: &'a Observation) -> RemainingStep<'a> {
+    pub(super) fn with_member<'a>(
+        &'a self,
+        action: &'a Action,
+        live: &'a Observation,
+    ) -> RecordedStep<'a> {
         for step in self.steps.iter().filter(|step| step.member == action.member) {
             if let Op::AddLearner { peer_urls } = step.op() {
                 let mut new = live.members.iter().filter(|it| self.base.member(it.id).is_none());
                 let now = new.find(|member| member.peer_urls == *peer_urls);
-                return RemainingStep { action, before: None, now, is_reboot: false };
+                return RecordedStep { action, before: None, now, is_reboot: false };
             }
         }
 
@@ -90,16 +94,16 @@ impl Intent {
             None => live.members.iter().find(|it| it.name.as_ref() == Some(&action.member)),
         };
         let is_reboot = before.is_some_and(|old| self.reboots.0.contains_key(&old.id));
-        RemainingStep { action, before, now, is_reboot }
+        RecordedStep { action, before, now, is_reboot }
     }
 
     fn state_of(
         &self,
-        step: RemainingStep<'_>,
+        step: RecordedStep<'_>,
         live: &Observation,
         restarted: &BTreeSet<MemberId>,
     ) -> ObservedStepState {
-        let RemainingStep { action, before, now, is_reboot } = step;
+        let RecordedStep { action, before, now, is_reboot } = step;
         let done_or_hidden =
             |is_done| if is_done { ObservedStepState::Done } else { ObservedStepState::Hidden };
         // An old member that someone has removed needs no more work.
@@ -127,11 +131,16 @@ impl Intent {
                 restarted.contains(&now.id) && (now.health.may_run() || self.stops(&action.member))
             }),
             Op::Backup { .. } => return done_or_hidden(self.has_any_restart(live)),
+            Op::Stop { .. } | Op::Wipe { .. } | Op::PutAside { .. }
+                if let Some(removed) = before.filter(|_| now.is_none()) =>
+            {
+                return self.state_of_clean_up(action.op(), removed, live);
+            }
             Op::Stop { .. } => return done_or_hidden(now.is_some_and(|it| !it.health.may_run())),
             Op::Defragment { .. } => {
-                return done_or_hidden(
-                    before.zip(now).is_some_and(|(old, now)| has_shrunk(old, now)),
-                );
+                return done_or_hidden(before.zip(now).is_some_and(|(old, now)| {
+                    self.defragmented.contains_key(&now.id) || has_shrunk(old, now)
+                }));
             }
             Op::MoveLeader { .. }
             | Op::MoveData { .. }
@@ -143,6 +152,26 @@ impl Intent {
         };
 
         if is_done { ObservedStepState::Done } else { ObservedStepState::NotDone }
+    }
+
+    fn state_of_clean_up(
+        &self,
+        op: &Op,
+        removed: &LiveMember,
+        live: &Observation,
+    ) -> ObservedStepState {
+        // A new member is added there only once the host is clean.
+        let has_successor = live.members.iter().any(|new| new.peer_urls == removed.peer_urls);
+        let is_recorded = |done: &CleanedUp| {
+            done.cleared.contains(&removed.id)
+                || (matches!(op, Op::Stop { .. }) && done.stopped.contains(&removed.id))
+        };
+        match &self.cleaned_up {
+            _ if has_successor => ObservedStepState::Done,
+            Some(done) if is_recorded(done) => ObservedStepState::Done,
+            Some(_) => ObservedStepState::NotDone,
+            None => ObservedStepState::Hidden,
+        }
     }
 
     fn stops(&self, member: &Name) -> bool {
@@ -160,7 +189,7 @@ impl Intent {
     }
 
     /// Whether a member that is to move still has the client URLs of its old host.
-    fn is_on_old_host(&self, step: RemainingStep<'_>) -> bool {
+    fn is_on_old_host(&self, step: RecordedStep<'_>) -> bool {
         self.moves(&step.action.member)
             && step
                 .before
@@ -174,7 +203,7 @@ fn has_shrunk(before: &LiveMember, now: &LiveMember) -> bool {
 }
 
 /// Describes the step with its addresses, because the reader may not have the file that it came from.
-impl fmt::Display for RemainingStep<'_> {
+impl fmt::Display for RecordedStep<'_> {
     #[expect(clippy::wildcard_enum_match_arm, reason = "this only chooses words")]
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let member = self.before.and_then(|old| old.name.as_ref()).unwrap_or(&self.action.member);

@@ -33,7 +33,7 @@ impl Plan {
         };
         step.op().restarts()
             && live.members.get(&step.action.member).is_some_and(waits)
-            && self.steps.iter().skip(step.id).any(has_stopped)
+            && self.steps.iter().skip(step.position).any(has_stopped)
     }
 }
 
@@ -62,16 +62,20 @@ impl Plan {
             return self.clone();
         };
 
-        let mut rest = self.clone();
+        let mut rest = Self { base: self.members_on_hosts(), ..self.clone() };
         for member in &mut rest.base.members {
             member.health = assumed_health::stopped_if_removed(member.id, now);
         }
         let joined = || now.members.iter().filter(|member| self.base.member(member.id).is_none());
         rest.base.members.extend(joined().cloned());
 
-        let steps = (1..).zip(self.steps.iter().skip(done)).map(|(id, step)| {
+        let steps = (1..).zip(self.steps.iter().skip(done)).map(|(position, step)| {
             let new = joined().find(|member| self.name(member) == step.action.member);
-            Step { id, member_id: step.member_id.or(new.map(|member| member.id)), ..step.clone() }
+            Step {
+                position,
+                member_id: step.member_id.or(new.map(|member| member.id)),
+                ..step.clone()
+            }
         });
         rest.steps = steps.collect();
         rest.stages.drain(..done);
@@ -79,6 +83,6 @@ impl Plan {
         let has_begun = self.purpose == PlanPurpose::Bootstrap
             && rest.base.members.iter().any(|member| member.health != Health::Unstarted);
         let purpose = if has_begun { PlanPurpose::Change } else { self.purpose };
-        Self { purpose: purpose.for_cluster(&rest.base), ..rest }
+        Self { purpose: rest.purpose_for(purpose), ..rest }
     }
 }

@@ -14,7 +14,7 @@ use crate::model::record::intent::Intent;
 use crate::model::topology::TopologyFile;
 use crate::plan::Plan;
 use crate::planner::advice::HintChecker;
-use crate::planner::progress::remaining::RemainingStep;
+use crate::planner::progress::remaining::RecordedStep;
 use crate::planner::request::PlanRequest;
 
 impl UnfinishedWork {
@@ -114,7 +114,7 @@ impl UnfinishedWork {
 
     /// Whether a remaining start needs `--restart`, because neither the file nor the recorded settings would trigger
     /// it.
-    fn needs_restart_flag(&self, intent: &Intent, step: RemainingStep<'_>) -> bool {
+    fn needs_restart_flag(&self, intent: &Intent, step: RecordedStep<'_>) -> bool {
         let name = &step.action.member;
         let Some(member) = step.now.filter(|member| member.name.is_some()) else { return false };
         let mut own = intent.steps.iter().filter(|it| it.member == *name);
@@ -152,9 +152,8 @@ impl UnfinishedWork {
         let Some(plan) = self.plan(file, command) else { return false };
         let planned = plan.steps.iter().filter(|step| !step.op().is_upkeep());
         let planned: Vec<_> = planned.map(|step| step.action.as_saved()).collect();
-        let is_planned = |step: &RemainingStep<'_>| {
-            step.action.op().is_upkeep() || planned.contains(step.action)
-        };
+        let is_planned =
+            |step: &RecordedStep<'_>| step.action.op().is_upkeep() || planned.contains(step.action);
         planned.iter().all(|action| intent.steps.contains(action))
             && self.remaining().iter().all(is_planned)
     }
@@ -202,7 +201,7 @@ pub(super) fn names_flag(
     (!names.is_empty()).then(|| flag(HintMembers::named(names)))
 }
 
-fn is_downgrade(intent: &Intent, step: RemainingStep<'_>) -> bool {
+fn is_downgrade(intent: &Intent, step: RecordedStep<'_>) -> bool {
     let runs = step.now.and_then(|member| member.version);
     let goes_back = step
         .action

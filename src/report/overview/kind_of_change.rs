@@ -34,6 +34,7 @@ fn membership(plan: &Plan) -> Vec<String> {
         (ChangeKind::Add, "add"),
         (ChangeKind::Replace, "replace"),
         (ChangeKind::Remove, "remove"),
+        (ChangeKind::CleanUp, "clean up after"),
         (ChangeKind::Demote, "demote"),
         (ChangeKind::Move, "move"),
         (ChangeKind::Readdress, "change the peer URLs of"),

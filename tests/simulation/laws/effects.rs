@@ -56,7 +56,7 @@ impl Judge {
             Effect::Hook(call) => self.before_hook(call, plan, world, site),
             Effect::Provide(provision, file) => self.before_provide(provision, file, plan, world),
             Effect::Reboot(job) => {
-                let step = &plan.steps[job.step.unwrap() - 1];
+                let step = plan.steps.iter().find(|step| Some(step.number) == job.step).unwrap();
                 self.require(
                     step.action.op.kind() == StepKind::Reboot,
                     Law::ThePlanIsTheWholeTruth,
@@ -125,7 +125,7 @@ impl Judge {
         }
         let is_ruled_out = Job::all(plan)
             .iter()
-            .filter(|job| job.step >= Some(step.id) && starts(job))
+            .filter(|job| job.step >= Some(step.number) && starts(job))
             .any(|job| {
                 let mut own = self
                     .command
@@ -231,7 +231,7 @@ impl Judge {
         // A planned move of leadership may go to another voter.
         let is_announced = |step: &Step| {
             step.action.member == action.member
-                && ((is_mentioned && numbers.contains(&step.id))
+                && ((is_mentioned && numbers.contains(&step.number))
                     || (kind == StepKind::MoveLeader && step.action.op.kind() == kind))
         };
         self.require(

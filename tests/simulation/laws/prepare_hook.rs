@@ -166,7 +166,7 @@ impl Judge {
         let Some(step) = plan.steps.iter().find(|step| step.action == *action) else { return };
         let adds = [StepKind::AddLearner, StepKind::Restore].contains(&action.op.kind());
         let ends_outage = self.command.prepare.ends_outage(plan, world);
-        for job in Job::all(plan).iter().filter(|job| job.step > Some(step.id)) {
+        for job in Job::all(plan).iter().filter(|job| job.step > Some(step.number)) {
             let Op::Start { at } = &job.op else { continue };
             let number = host_number(&at.host);
             let is_needed = !ends_outage || (adds && job.member == action.member);

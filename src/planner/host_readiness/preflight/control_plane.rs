@@ -60,7 +60,7 @@ impl PreflightChecker<'_> {
             entry.name
         ));
 
-        let earlier = self.plan.steps.iter().filter(|step| Some(step.id) < job.step);
+        let earlier = self.plan.steps.iter().filter(|step| Some(step.number) < job.step);
         for removal in earlier.filter(|step| step.op() == &Op::Remove) {
             let old = removal.member_id.and_then(|id| self.plan.base.member(id)?.name.as_ref());
             let delete = old.map(|name| shell_words::join(["kubectl", "delete", "node", name]));
@@ -91,7 +91,7 @@ impl PreflightChecker<'_> {
     pub(super) fn stop_for_kubeadm(&self, job: &Job) -> Option<Finding> {
         let (steps, member) = (&self.plan.steps, &job.member);
         let add = self.plan.steps_of(member).find(|it| matches!(it.op(), Op::AddLearner { .. }))?;
-        let has_work = steps.iter().take(add.id - 1).any(|step| !step.op().is_upkeep());
+        let has_work = steps.iter().take(add.position - 1).any(|step| !step.op().is_upkeep());
         has_work.then(|| {
             Code::StopsForKubeadmJoin
                 .warning(format!("`apply` stops before it would add {member}"))

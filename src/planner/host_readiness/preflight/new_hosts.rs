@@ -17,7 +17,7 @@ impl PreflightChecker<'_> {
         model: Option<&SettingsSource<'_>>,
     ) -> Option<NewHostObstacles> {
         let Self { plan, hosts, .. } = self;
-        let step = plan.steps.iter().find(|step| Some(step.id) == start.job.step)?;
+        let step = plan.steps.iter().find(|step| Some(step.number) == start.job.step)?;
         let is_prepared = plan.prepares(&step.action.member);
         if !is_prepared && !plan.starts_without_data(step) {
             return None;

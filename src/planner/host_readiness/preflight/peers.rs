@@ -39,7 +39,7 @@ impl PreflightChecker<'_> {
         let others =
             running.filter(|member| job.live.as_ref().is_none_or(|own| own.id != member.id));
         let is_removed = |member: &&LiveMember| {
-            let mut earlier = self.plan.steps.iter().filter(|step| Some(step.id) < job.step);
+            let mut earlier = self.plan.steps.iter().filter(|step| Some(step.number) < job.step);
             earlier.any(|step| *step.op() == Op::Remove && step.member_id == Some(member.id))
         };
         let peers = others.filter(|member| !is_removed(member)).filter_map(|member| {

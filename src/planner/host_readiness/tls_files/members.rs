@@ -49,7 +49,7 @@ pub(super) fn new_members<'a>(plan: &'a Plan, hosts: &'a MemberSites) -> Vec<Mem
     let member = |job: Job| {
         plan.steps
             .iter()
-            .find(|step| Some(step.id) == job.step && plan.starts_without_data(step))?;
+            .find(|step| Some(step.number) == job.step && plan.starts_without_data(step))?;
         let (entry, facts) = (plan.topology.member(&job.member)?, hosts.facts_of(&job)?);
         if runs_member(hosts, &entry.name) {
             return None;

@@ -11,6 +11,7 @@ use crate::model::cluster::member::{Health, Name};
 use crate::model::cluster::op::Op;
 use crate::model::evidence::hosts::{Clocks, MemberSites, ReasonToIssue, TlsWrite};
 use crate::model::evidence::recording::Recording;
+use crate::model::record::reviewed_scope::ReviewedScope;
 use crate::model::topology::Topology;
 use crate::plan::Plan;
 use crate::plan::purpose::PlanPurpose;
@@ -67,6 +68,9 @@ impl Schedule<'_> {
         if write.repairs() || replaces_expired_ca {
             return true;
         }
+        if self.is_beyond_review(write) && !(is_started && is_vital(hosts, write)) {
+            return false;
+        }
 
         // A member starts without it, but authentication may be what keeps etcdplan out.
         if write.adds_admin() {
@@ -116,7 +120,16 @@ impl Schedule<'_> {
             || of_existing
                 .any(|write| write.repairs() || write.reason() == Some(ReasonToIssue::Age))
             || plan.sites().is_some()
-            || plan.findings.iter().any(|finding| finding.is(Code::ResumingApply))
+            || plan.continues()
+    }
+
+    /// Whether the plan keeps to a change that was reviewed without this write. A repair leaves some files out, and time makes
+    /// others due.
+    fn is_beyond_review(self, write: &TlsWrite) -> bool {
+        let open = self.plan.requires().continues.as_ref().filter(|it| it.keeps_to_review);
+        let covers = |scope: &ReviewedScope| scope.effects.contains(&write.effect());
+        open.is_some_and(|open| !open.scopes.iter().any(covers))
+            && !self.plan.prepares(&write.member)
     }
 
     fn are_all_read(self) -> bool {
@@ -146,7 +159,7 @@ impl Schedule<'_> {
 }
 
 /// Whether the member cannot run without this write.
-pub(crate) fn is_vital(hosts: &MemberSites, write: &TlsWrite) -> bool {
+fn is_vital(hosts: &MemberSites, write: &TlsWrite) -> bool {
     let is_missing = write.reason() == Some(ReasonToIssue::Missing) || is_absent(hosts, write);
     write.repairs() || (is_missing && !write.adds_admin())
 }

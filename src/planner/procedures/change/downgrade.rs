@@ -177,7 +177,7 @@ impl Plan {
     pub(crate) fn downgrade(&self) -> Option<Version> {
         self.steps.iter().find_map(|step| {
             let Op::Restart { version, .. } = step.op() else { return None };
-            let runs = self.base.member(step.member_id?)?.version?;
+            let runs = self.member(step.member_id?)?.version?;
             version.filter(|version| version.is_minor_before(runs))
         })
     }

@@ -20,7 +20,7 @@ use crate::model::etcd_config::SettingName;
 use crate::model::evidence::databases::QUOTA;
 use crate::model::evidence::given_settings::settings_of;
 use crate::model::evidence::hosts::{HostFacts, MemberDrift, MemberSites};
-use crate::model::evidence::recording::Evidence;
+use crate::model::evidence::recording::{Evidence, Recording};
 use crate::model::evidence::secret_values::WITHHELD;
 use crate::model::evidence::settings_record::SettingsBase;
 use crate::model::record::intent::{Intent, Restarted};
@@ -92,6 +92,19 @@ impl ProcessComparison {
         }
         seen
     }
+}
+
+/// Returns the members on this machine that someone has restarted with the settings of the unfinished apply.
+pub(crate) fn restarted_by_hand(topology: &Topology, now: &Recording) -> BTreeSet<MemberId> {
+    let Some(intent) = &now.evidence.intent else { return BTreeSet::new() };
+    let seen = ProcessComparison::with_hosts(intent, topology, &now.live, &now.evidence, None);
+
+    let mut members = seen.matching;
+    members.retain(|id| {
+        now.evidence.local_settings.contains_key(id)
+            && now.live.member(*id).is_some_and(|member| intent.was_restarted_otherwise(member))
+    });
+    members
 }
 
 /// What completes a restart whose step changes nothing that can be seen, if no run has performed it.

@@ -4,9 +4,10 @@
 //! next run, for which `earlier_restarts.rs` judges it.
 
 use std::collections::BTreeSet;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
 use super::earlier_restarts::{PlainRestart, ProcessComparison, has_other_quota};
+use crate::base::amount::seconds;
 use crate::model::cluster::action::Action;
 use crate::model::cluster::member::{MemberId, Name};
 use crate::model::cluster::model::{ClusterModel, is_same_start};
@@ -55,7 +56,7 @@ impl RestartTracker {
                 is_done || earlier.restarted.done.contains_key(&live.id)
             } else {
                 is_done
-                    && !has_expired(live, observation)
+                    && !has_expired(live.started_at, observation)
                     && !crashing.contains(&step.action.member)
             };
             if counts && live.health.may_run() {
@@ -150,10 +151,10 @@ fn shows_old_settings(plan: &Plan, step: &Step, live: &LiveMember) -> bool {
         || has_other_quota(live, entry)
 }
 
-fn has_expired(live: &LiveMember, observation: &Observation) -> bool {
-    let now = humantime::parse_rfc3339(&observation.observed_at)
-        .ok()
-        .and_then(|time| time.duration_since(UNIX_EPOCH).ok());
-    now.zip(live.started_at)
-        .is_some_and(|(now, then)| now.saturating_sub(Duration::from_millis(then)) > VALID_FOR)
+/// Whether what was done at this time, in milliseconds since 1970, no longer counts as done.
+pub(crate) fn has_expired(done_at: Option<u64>, observation: &Observation) -> bool {
+    let now = seconds(&observation.observed_at).and_then(|now| u64::try_from(now).ok());
+    now.zip(done_at).is_some_and(|(now, then)| {
+        Duration::from_secs(now).saturating_sub(Duration::from_millis(then)) > VALID_FOR
+    })
 }

@@ -95,7 +95,7 @@ impl Plan {
 /// `recover`, in contrast, first starts a member that was seen stopped.
 fn was_made_without_disks(plan: &Plan) -> bool {
     let starts = plan.steps.iter().filter(|step| step.op().starts());
-    let mut members = starts.filter_map(|step| plan.base.member(step.member_id?));
+    let mut members = starts.filter_map(|step| plan.member(step.member_id?));
     members.next().is_some_and(|first| first.health != Health::Stopped)
 }
 

@@ -5,8 +5,8 @@
 use std::collections::BTreeSet;
 
 use crate::base::finding::Finding;
+use crate::live::backend::records::deferred::{self, DeferredWrites};
 use crate::live::backend::{Etcd, Keys};
-use crate::live::records::deferred::{self, DeferredWrites};
 use crate::model::cluster::member::MemberId;
 use crate::model::cluster::observation::Observation;
 

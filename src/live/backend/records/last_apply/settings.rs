@@ -7,8 +7,8 @@ use super::{in_cluster, read};
 use crate::base::finding::Finding;
 use crate::base::json;
 use crate::live::backend::Etcd;
+use crate::live::backend::records::deferred::{self, DeferredWrites, START_ORIGINALS, STARTS};
 use crate::live::etcd::is_auth_error;
-use crate::live::records::deferred::{self, DeferredWrites, START_ORIGINALS, STARTS};
 use crate::model::cluster::member::{ClusterId, MemberId};
 use crate::model::cluster::observation::Observation;
 use crate::model::etcd_config::SettingValues;
@@ -222,7 +222,7 @@ fn has_new_log(observation: &Observation) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::live::records::last_apply::IntentPart;
+    use crate::live::backend::records::last_apply::IntentPart;
 
     #[test]
     fn the_name_and_the_settings_in_a_released_record_are_read() {
