@@ -64,7 +64,7 @@ fn a_crash_is_not_the_planned_restart() {
 fn step(stage: &Stage, flags: &str, kind: &str) -> usize {
     let plan = stage.run(&format!("plan -f test.yaml --format json {flags}"), 0);
     let plan = Plan::from_json(&plan).unwrap();
-    plan.steps.iter().find(|step| <&str>::from(&step.action.op) == kind).unwrap().id
+    plan.steps.iter().find(|step| <&str>::from(&step.action.op) == kind).unwrap().number
 }
 
 fn apply_until(stage: &Stage, flags: &str, kind: &str) {

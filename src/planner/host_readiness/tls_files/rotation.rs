@@ -32,6 +32,7 @@ pub(super) fn findings(
             .untrusted_issuer()
             .or_else(|| change.of_kubernetes(hosts))
             .or_else(|| change.dropped_too_early())
+            .or_else(|| change.dropped_with_all_members())
             .or_else(|| change.unnamed_server_ca());
         findings.extend(refusal);
         findings.extend(change.what_clients_need().filter(|_| side == TlsSide::Clients));
@@ -201,6 +202,16 @@ impl SideChange<'_> {
             let after = Trust::in_file(&file, before.now);
             self.rejected_member(&before, &after).or_else(|| self.rejects_all(&before, &after))
         })
+    }
+
+    /// Refuses the same if every member leaves. No CA file changes then, but the new members must accept the old ones.
+    fn dropped_with_all_members(&self) -> Option<Finding> {
+        if self.side == TlsSide::Clients || !self.cluster.members.is_empty() {
+            return None;
+        }
+        let before = self.cluster.leaving.first()?.present_port(self.side).trust()?;
+        let file = Certificate::from_pem(&self.writes.iter().find_map(|it| it.authorities())?.pem)?;
+        self.rejected_member(&before, &Trust::in_file(&file, before.now))
     }
 
     fn rejected_member<'t>(&'t self, before: &Trust<'t>, after: &Trust<'t>) -> Option<Finding> {
