@@ -22,9 +22,6 @@ use crate::plan::job::Job;
 /// The first line of a sandbox's topology file. `down` never deletes an unmarked folder.
 const MARK: &str = "# An etcdplan sandbox. Change the members below, then plan and apply.\n";
 
-/// The file that the first release wrote instead of [`MARK`].
-const MARK_FILE: &str = ".etcdplan-sandbox";
-
 /// How long to wait for a leader to be elected, or for processes to exit, in tenths of a second.
 const PATIENCE: usize = 300;
 
@@ -100,32 +97,16 @@ async fn start(topology: &Topology, folder: &Path) -> Result<(), Vec<Finding>> {
 /// number of processes.
 pub async fn down(folder: &Path) -> Result<usize, Finding> {
     let count = stop(folder).await?;
-    delete(folder).map_err(|error| {
+    fs::remove_dir_all(folder).map_err(|error| {
         Code::SandboxOperationFailed.error(format!("cannot delete `{}`: {error}", folder.display()))
     })?;
     Ok(count)
 }
 
-/// Deletes a sandbox's directory. In a sandbox made by the first release, files that the user added are kept.
-fn delete(folder: &Path) -> io::Result<()> {
-    if !folder.join(MARK_FILE).is_file() {
-        return fs::remove_dir_all(folder);
-    }
-
-    for path in ["members", "topology.yaml", MARK_FILE].map(|name| folder.join(name)) {
-        if path.is_dir() {
-            fs::remove_dir_all(path)?;
-        } else if path.exists() {
-            fs::remove_file(path)?;
-        }
-    }
-    if entries(folder)?.is_empty() { fs::remove_dir(folder.canonicalize()?) } else { Ok(()) }
-}
-
 /// Stops every process of a sandbox like [`down`], but keeps the directory.
 pub(crate) async fn stop(folder: &Path) -> Result<usize, Finding> {
     let file = fs::read_to_string(folder.join("topology.yaml")).unwrap_or_default();
-    if !file.starts_with(MARK) && !folder.join(MARK_FILE).is_file() {
+    if !file.starts_with(MARK) {
         let message = format!("`{}` is not a sandbox", folder.display());
         return Err(Code::NotASandbox.refusal(message).help("name its directory: `--dir DIR`"));
     }
@@ -163,11 +144,9 @@ pub(crate) fn processes(folder: &Path) -> Vec<SandboxProcess> {
     let running = |place: &Path| {
         let pid = fs::read_to_string(place.join("etcd.pid")).ok()?;
         let pid = Pid::from_raw(pid.split_whitespace().next()?.parse().ok()?)?;
-        // The pid may have been reused, so check the working directory. The first release did not set the working
-        // directory, so its processes are recognized by their log file.
-        let link = |name| fs::read_link(format!("/proc/{}/{name}", pid.as_raw_nonzero())).ok();
-        let place = place.canonicalize().ok()?;
-        (link("cwd")? == place || link("fd/2")? == place.join("etcd.log")).then_some(pid)
+        // The pid may have been reused, so check the working directory.
+        let directory = fs::read_link(format!("/proc/{}/cwd", pid.as_raw_nonzero())).ok()?;
+        (directory == place.canonicalize().ok()?).then_some(pid)
     };
 
     let name = |path: &Path| Some(path.file_name()?.to_string_lossy().into_owned());

@@ -73,7 +73,7 @@ pub async fn plan_live(
                 return Ok((renewal, planning.last_check));
             }
             let (made, hint) =
-                (made.map(Plan::with_unchecked_recovery), outage::hint_to_renew(&renewal));
+                (made.map(Plan::mark_recovery_hints_unchecked), outage::hint_to_renew(&renewal));
             return Ok((outage::with_first_hint(made, hint)?, check_of_made));
         }
     }

@@ -113,7 +113,7 @@ impl Plan {
                 let (old, now) = (&before.client_urls, &member.client_urls);
                 before.health.may_run() && old == now && entry.is_some_and(|wanted| wanted != now)
             };
-            now.settled = before
+            now.has_old_process = before
                 .is_some_and(|before| is_same_process(before, member) || has_old_settings(before));
             now.data_moved = self.begun_move_of(member.id).is_some_and(|it| it.is_copied);
         }
@@ -132,7 +132,7 @@ impl Plan {
         let mut cluster = self.model_of(live);
         if self.has_dropped_others(live.members.iter().map(|member| member.id)) {
             cluster.id = live.cluster_id.after_force_new_cluster();
-            cluster.members.values_mut().for_each(|member| member.settled = false);
+            cluster.members.values_mut().for_each(|member| member.has_old_process = false);
         }
         if self.ends_cluster(cluster.id) {
             assumed_health::without_quorum(&mut cluster);

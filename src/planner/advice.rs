@@ -95,7 +95,7 @@ impl Plan {
     }
 
     /// Marks all advice to recover as unchecked. Members with expired certificates still run, so `recover` may refuse.
-    pub(crate) fn with_unchecked_recovery(self) -> Self {
+    pub(crate) fn mark_recovery_hints_unchecked(self) -> Self {
         let mut draft = PlanDraft::of(self);
         let hints = draft.findings.iter_mut().flat_map(|finding| &mut finding.help);
         for hint in hints.filter(|hint| hint.recovers()) {

@@ -64,6 +64,7 @@ pub(super) fn open_change(planner: Planner<'_>) -> OpenChange {
     // The quorum comes first, and the record stays as it is until then.
     if !live.standing().has_quorum() && open.outage_of.is_none() {
         open.pending.clean_ups.clear();
+        open.pending.moving = None;
         open.is_continued &= !matches!(situation, Situation::StartInOutage(_));
     }
     open

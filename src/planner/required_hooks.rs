@@ -64,7 +64,7 @@ pub(crate) fn add_to(draft: &mut PlanDraft, hooks: &Hooks, evidence: &Evidence) 
 /// Adds a restart for each unchanged member on whose host the `install` hook may have left an etcd that has never run.
 ///
 /// A plan that removes a member is left as it is, so that no hook can block that removal.
-pub(crate) fn restart_where_untried(draft: &mut PlanDraft, untried: &InstallRecords) {
+pub(crate) fn restart_after_install_hook(draft: &mut PlanDraft, untried: &InstallRecords) {
     if draft.topology.cluster.version.is_none()
         || draft.changes.iter().any(|it| it.kind.removes() || it.kind == ChangeKind::CleanUp)
     {

@@ -86,7 +86,6 @@ impl Planner<'_> {
                 self.propose_change(draft, asked, drifted, scope)?
             }
             Situation::StartInOutage(asked) => {
-                draft.requires.moving = None;
                 self.keep_dropped_settings(draft);
                 let reverted = repairs::reverted(draft, self.recording, self.file);
                 stopped_members::plan(draft, &evidence.remains, &asked.members, &reverted)?

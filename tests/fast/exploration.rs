@@ -239,7 +239,7 @@ impl<'p> State<'p> {
     /// A restart writes the settings and then replaces the process. These are the states in between.
     fn restarts_cut_short(&self, restart: &Action) -> Vec<(String, Self)> {
         let mut written = self.clone();
-        if self.servers.cluster.members[&restart.member].settled {
+        if self.servers.cluster.members[&restart.member].has_old_process {
             written.written.insert(restart.member.clone());
         }
         let mut again = written.clone();
@@ -390,11 +390,11 @@ impl<'p> State<'p> {
         self.plan.steps.iter().map(|step| &step.action).filter(|it| is_restart(it))
     }
 
-    /// On the servers, `settled` is the truth: the process has the old settings.
+    /// On the servers, `has_old_process` is the truth: the process has the old settings.
     fn check_goal(&self) -> Result<(), String> {
         for Action { member: name, .. } in self.restarts() {
             let member = &self.servers.cluster.members[name];
-            if member.settled {
+            if member.has_old_process {
                 return Err(format!("{name} has its old settings"));
             }
         }
@@ -422,7 +422,7 @@ impl<'p> State<'p> {
         let was_allowed =
             self.plan.limits.allow_outage && action.op.channel() != StepChannel::Membership;
         let has_quorum = self.servers.cluster.standing().has_quorum();
-        self.written.retain(|name| self.servers.cluster.members[name].settled);
+        self.written.retain(|name| self.servers.cluster.members[name].has_old_process);
         self.quorum_taken |= had_quorum && !has_quorum && !was_allowed;
         answer
     }
@@ -537,7 +537,8 @@ fn observe(plan: &Plan, cluster: &ClusterModel) -> Observation {
             .iter()
             .any(|it| it.action.member == *name && it.action.op.kind() == StepKind::MoveData);
         let awaits_start = moves && (!member.data_moved || member.health == Health::Stopped);
-        let has_moved = !member.settled && !awaits_start && plan.topology.member(name).is_some();
+        let has_moved =
+            !member.has_old_process && !awaits_start && plan.topology.member(name).is_some();
         let before = id.and_then(|id| plan.base.member(id)).filter(|_| !has_moved);
         let entry = plan.topology.member(name).map(|entry| &entry.client_urls);
         let client_urls =
@@ -558,7 +559,8 @@ fn observe(plan: &Plan, cluster: &ClusterModel) -> Observation {
             client_urls,
             role: member.role,
             health,
-            started_at: answers(member).then_some(LONG_AGO + u64::from(!member.settled) * 60_000),
+            started_at: answers(member)
+                .then_some(LONG_AGO + u64::from(!member.has_old_process) * 60_000),
             version: member.version,
             ..LiveMember::default()
         }

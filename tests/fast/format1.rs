@@ -117,14 +117,3 @@ fn plans_and_journals_are_shown_in_full() {
     let shown = files.map(|file| format!("# {file}\n{}", output("show", &sample(file), &[0])));
     crate::compare("format1.txt", include_str!("format1.txt"), &shown.join("\n"));
 }
-
-#[test]
-fn a_sandbox_ends_and_keeps_the_files_of_its_user() {
-    let desk = tempfile::tempdir().unwrap();
-    let script = "at=sandbox/members/a/127.0.0.11; mkdir -p $at; \
-        touch sandbox/.etcdplan-sandbox sandbox/topology.yaml sandbox/notes; \
-        { sleep 60 & } >$at/etcd.log 2>&1; echo $! 550300 >$at/etcd.pid; \
-        etcdplan sandbox down && ls -A sandbox";
-    let told = crate::sessions::run(desk.path(), script);
-    assert!(told.starts_with("notes\n2> ") && told.contains("1 processes ended"), "{told}");
-}

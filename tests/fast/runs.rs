@@ -153,7 +153,7 @@ fn what_passes_is_waited_for_until_the_time_is_over() {
 fn nobody_else_restarts_before_peers_connect() {
     let old = |seen| {
         let mut cluster = cluster(seen);
-        cluster.members.values_mut().for_each(|member| member.settled = true);
+        cluster.members.values_mut().for_each(|member| member.has_old_process = true);
         cluster
     };
     let restarts = [action("restart m2"), action("restart m3")];

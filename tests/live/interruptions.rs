@@ -80,7 +80,7 @@ fn an_interrupted_move_stays_a_move() {
     stage.write("m2@12/copy m3 m4");
     for kind in ["stop", "moveData"] {
         apply_until(&stage, "", kind);
-        assert!(stage.run("apply -f test.yaml --yes --restart m3", 3).contains("[E0212]"));
+        assert!(step(&stage, "--restart m3", "moveData") < step(&stage, "--restart m3", "restart"));
     }
     stage.run("apply -f test.yaml --yes", 0);
     let after = healthy(&stage, "m2");
@@ -92,7 +92,7 @@ fn an_interrupted_move_stays_a_move() {
 fn a_member_is_replaced_once_and_cleaned_up() {
     let stage = stage();
     apply_until(&stage, "--replace m2", "remove");
-    assert!(stage.run("plan -f test.yaml --restart m3", 0).contains("[W0423]"));
+    assert!(step(&stage, "--restart m3", "wipe") < step(&stage, "--restart m3", "start"));
     assert_eq!(step(&stage, "", "wipe"), step(&stage, "--replace m2", "wipe"));
     apply_until(&stage, "--replace m2", "start");
     let learner = healthy(&stage, "m2");

@@ -268,10 +268,11 @@ async fn a_run_that_continues_skips_what_is_defragmented() {
     );
     assert!(sizes(&stage).iter().all(|size| *size < MIB));
 
-    // Each run records only the steps that are left.
+    // A repeated `--until` goes no further.
     fragment(&stage).await;
-    for left in [3, 2] {
-        let told = stage.run("apply -f test.yaml --defragment all --yes --until 1", 0);
+    for (until, left) in [(1, 3), (1, 2), (2, 2)] {
+        let told =
+            stage.run(&format!("apply -f test.yaml --defragment all --yes --until {until}"), 0);
         assert!(told.contains(&format!("0 to add, {left} to change")), "{told}");
     }
     assert!(

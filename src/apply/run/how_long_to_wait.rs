@@ -34,7 +34,7 @@ impl Run<'_> {
                 let pause = (self.turn.waited / 20).clamp(SHORTEST_PAUSE, LONGEST_PAUSE);
                 return Next::Wait(pause, findings);
             }
-            if self.go_on_without(worst) {
+            if self.tolerate_failed_step(worst) {
                 return Next::Wait(Duration::ZERO, findings);
             }
             if worst.severity < Severity::Refusal {

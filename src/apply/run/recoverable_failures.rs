@@ -18,7 +18,7 @@ pub(super) struct RecoverableFailure {
 
 impl Run<'_> {
     /// Records the current step as failed if the run can continue without it. Returns whether it did so.
-    pub(super) fn go_on_without(&mut self, why: &Finding) -> bool {
+    pub(super) fn tolerate_failed_step(&mut self, why: &Finding) -> bool {
         let Some(step) = self.current() else { return false };
         // A move that has not definitely failed may still take effect.
         let has_failed =

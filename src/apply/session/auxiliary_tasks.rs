@@ -68,7 +68,7 @@ pub(super) enum AuxiliaryTask<'p> {
     GatherEvidence(StartEvidenceRequest),
     Prepare(Preparation),
     /// Checks that this `wipe` step can rename its unverified data instead.
-    CheckKeepsData(&'p Step, WhyUnverified),
+    CheckDataCanBeRenamed(&'p Step, WhyUnverified),
     /// Ends a downgrade in a recovered cluster that runs an etcd before 3.6, which does not report downgrades.
     EndUnseenDowngrade(&'p Step, Version),
     /// Installs etcd, and checks the result.
@@ -138,7 +138,7 @@ pub(super) fn next<'p>(
         AuxiliaryTaskContext::leave_to_kubeadm,
         AuxiliaryTaskContext::refuse_unconverted,
         AuxiliaryTaskContext::refuse_unasked_upgrade,
-        AuxiliaryTaskContext::check_keeps_data,
+        AuxiliaryTaskContext::check_data_can_be_renamed,
         AuxiliaryTaskContext::pause,
         AuxiliaryTaskContext::renew,
         AuxiliaryTaskContext::prepare_hosts,
@@ -382,7 +382,7 @@ impl<'p> AuxiliaryTaskContext<'_, 'p> {
 
     /// Picks a wipe whose data turns out to stay unverified, while its member is still in the cluster. The wipes of
     /// members that are down were checked with the hosts.
-    fn check_keeps_data(&self) -> Option<AuxiliaryTask<'p>> {
+    fn check_data_can_be_renamed(&self) -> Option<AuxiliaryTask<'p>> {
         let prepared = &self.state.prepared;
         if self.action.is_none() || prepared.awaits_hashes() {
             return None;
@@ -392,7 +392,8 @@ impl<'p> AuxiliaryTaskContext<'_, 'p> {
         wipes.filter(|wipe| !self.state.checked_wipes.contains(&wipe.position)).find_map(|wipe| {
             let member = self.progress.last_observation.member(wipe.member_id?)?;
             let why = prepared.reason_to_keep_data(self.plan, member.id)?;
-            (why != WhyUnverified::IsDown).then_some(AuxiliaryTask::CheckKeepsData(wipe, why))
+            (why != WhyUnverified::IsDown)
+                .then_some(AuxiliaryTask::CheckDataCanBeRenamed(wipe, why))
         })
     }
 

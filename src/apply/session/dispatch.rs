@@ -53,7 +53,9 @@ impl<'p, B: Backend, O: Operator + Send> ApplySession<'p, B, O> {
             AuxiliaryTask::AwaitApiServers(action) => self.await_api_servers_before(action).await?,
             AuxiliaryTask::GatherEvidence(questions) => self.gather_for_start(questions).await,
             AuxiliaryTask::Prepare(preparation) => self.prepare(&preparation).await?,
-            AuxiliaryTask::CheckKeepsData(wipe, why) => self.check_keeps_data(wipe, why).await?,
+            AuxiliaryTask::CheckDataCanBeRenamed(wipe, why) => {
+                self.check_data_can_be_renamed(wipe, why).await?
+            }
             AuxiliaryTask::EndUnseenDowngrade(step, version) => {
                 self.end_unseen_downgrade(&step.action, version).await;
             }

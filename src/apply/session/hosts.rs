@@ -83,7 +83,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     }
 
     /// Refuses to go on if the unverified data of a member that the plan wipes cannot be renamed.
-    pub(super) async fn check_keeps_data(
+    pub(super) async fn check_data_can_be_renamed(
         &mut self,
         wipe: &Step,
         why: WhyUnverified,

@@ -64,7 +64,7 @@ pub struct Member {
     /// is not done yet.
     ///
     /// If the plan restarts the member, a process that someone else started meanwhile also counts as older.
-    pub settled: bool,
+    pub has_old_process: bool,
     /// Whether the member's data was moved to another host after the plan was made.
     pub data_moved: bool,
 }
@@ -76,7 +76,7 @@ impl ClusterModel {
             let health = health_within(max_lag, old);
             let (role, version) = (old.role, old.version);
             let listed = Member::added(old.peer_urls.clone());
-            (name(old), Member { role, health, version, settled: true, ..listed })
+            (name(old), Member { role, health, version, has_old_process: true, ..listed })
         };
 
         Self {
@@ -119,7 +119,7 @@ impl ClusterModel {
             Op::Remove => self.remove(name),
             Op::Start { .. } => {
                 let member = self.listed(name)?;
-                member.settled = false;
+                member.has_old_process = false;
                 if member.health != Health::Healthy {
                     member.health = Health::Leaderless;
                 }
@@ -129,7 +129,7 @@ impl ClusterModel {
             Op::Restart { version, .. } | Op::Reboot { version, .. } => {
                 let member = self.listed(name)?;
                 member.version = version.or(member.version);
-                (member.health, member.settled) = (Health::Healthy, false);
+                (member.health, member.has_old_process) = (Health::Healthy, false);
                 self.raise_version();
             }
             Op::MoveData { .. } => self.listed(name)?.data_moved = true,
@@ -367,7 +367,7 @@ impl Member {
             health: Health::Unstarted,
             peer_urls,
             version: None,
-            settled: false,
+            has_old_process: false,
             data_moved: false,
         }
     }

@@ -60,8 +60,8 @@ impl NamedEvidence {
 
 /// Chooses the voter that takes over if `member` leads.
 ///
-/// The `suspects` come last. Among the others, it prefers one that stays up, which avoids a second transfer, and then a
-/// `settled` one, whose peers are more likely to be connected to it.
+/// The `suspects` come last. Among the others, it prefers one that stays up, which avoids a second transfer, and then one
+/// that has not just started, whose peers are more likely to be connected to it.
 fn successor_of<'c>(
     member: &Name,
     cluster: &'c ClusterModel,
@@ -72,10 +72,11 @@ fn successor_of<'c>(
         return None;
     }
 
-    let is_settled = |name| cluster.members.get(name).is_some_and(|voter| voter.settled);
+    let has_old_process =
+        |name| cluster.members.get(name).is_some_and(|voter| voter.has_old_process);
     let others = cluster.healthy_voters().filter(|voter| *voter != member);
     others.min_by_key(|voter| {
-        (suspects.contains(*voter), going_down.contains(voter), !is_settled(*voter))
+        (suspects.contains(*voter), going_down.contains(voter), !has_old_process(*voter))
     })
 }
 

@@ -98,7 +98,7 @@ fn steps_of_members(
     if asked.reboots {
         reboots::select(draft, recording, restarts.drifted, restarts.untried)?;
     }
-    required_hooks::restart_where_untried(draft, restarts.untried);
+    required_hooks::restart_after_install_hook(draft, restarts.untried);
     let is_idle = |change: &&mut Change| match change.kind {
         ChangeKind::Keep => true,
         ChangeKind::Finish => change.member_id.is_some_and(|id| pending.restarts.contains_key(&id)),

@@ -92,7 +92,7 @@ impl Progress<'_> {
                 member.health = assumed_health::started_without_leader(member.health);
             }
             member.data_moved = self.has_done(&name, Op::moves_data) || has_moved(self.plan, live);
-            member.settled = match self.process(live, member) {
+            member.has_old_process = match self.process(live, member) {
                 ProcessOrigin::AsBefore => true,
                 ProcessOrigin::StartedByThisPlan | ProcessOrigin::Adopted => false,
                 // Any new process completes a start. A restart exists to apply settings, so it is repeated.
@@ -129,7 +129,7 @@ impl Progress<'_> {
             ProcessOrigin::StartedByThisPlan
         } else if self.restarts.is_skipped(live.id) {
             ProcessOrigin::Adopted
-        } else if observed.settled {
+        } else if observed.has_old_process {
             ProcessOrigin::AsBefore
         } else {
             ProcessOrigin::StartedOtherwise

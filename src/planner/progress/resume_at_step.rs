@@ -25,7 +25,8 @@ impl Plan {
     /// Whether `step` is a finished restart whose member has no leader only because a later step stopped another voter.
     /// Such a restart still counts as done.
     fn is_restart_before_outage(&self, step: &Step, live: &ClusterModel) -> bool {
-        let waits = |member: &Member| member.health == Health::Leaderless && !member.settled;
+        let waits =
+            |member: &Member| member.health == Health::Leaderless && !member.has_old_process;
         let has_stopped = |later: &Step| {
             matches!(later.op(), Op::Stop { .. })
                 && live.members.contains_key(&later.action.member)
