@@ -237,7 +237,7 @@ async fn measure(
         let earlier = "the cluster still answered when the window began";
         findings.into_iter().map(|finding| finding.detail(earlier)).collect::<Vec<_>>()
     })?;
-    let mut status = assess(cluster, &live, began.elapsed(), topology, false).await;
+    let mut status = Box::pin(assess(cluster, &live, began.elapsed(), topology, false)).await;
 
     let serving = |live: &Observation| -> Vec<_> {
         live.members.iter().map(|it| (it.id, it.health == Health::Healthy)).collect()

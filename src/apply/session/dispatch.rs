@@ -54,7 +54,7 @@ impl<'p, B: Backend, O: Operator + Send> ApplySession<'p, B, O> {
             AuxiliaryTask::GatherEvidence(questions) => self.gather_for_start(questions).await,
             AuxiliaryTask::Prepare(preparation) => self.prepare(&preparation).await?,
             AuxiliaryTask::CheckDataCanBeRenamed(wipe, why) => {
-                self.check_data_can_be_renamed(wipe, why).await?
+                self.check_data_can_be_renamed(wipe, why).await?;
             }
             AuxiliaryTask::EndUnseenDowngrade(step, version) => {
                 self.end_unseen_downgrade(&step.action, version).await;

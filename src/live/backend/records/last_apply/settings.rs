@@ -264,7 +264,7 @@ mod tests {
 
     #[test]
     fn the_released_notes_of_a_start_without_a_quorum_are_read() {
-        let sample = include_str!("../../../../tests/released/4c11215b/deferred.json");
+        let sample = include_str!("../../../../../tests/released/4c11215b/deferred.json");
         let deferred: DeferredWrites = json::read(sample).unwrap();
         let given: GivenSettings = json::read(deferred.last_value(STARTS).unwrap()).unwrap();
         let originals: RecordedOriginals =
