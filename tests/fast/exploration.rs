@@ -350,8 +350,14 @@ impl<'p> State<'p> {
         if !self.answers() || self.recorded.is_none() {
             return Ok(());
         }
+        let expected = self.work_left(self.plan).unwrap_or_default();
+        self.end_finished_downgrade();
+
         let build = |now: &Recording| make(&inputs.topology, now, &inputs.request);
         let mut now = Recording::from(self.observe());
+        if self.plan.base.members.iter().all(|old| now.live.member(old.id).is_some()) {
+            now.evidence.data.clone_from(&inputs.recording.evidence.data);
+        }
         now.evidence.cluster_name.clone_from(&inputs.recording.evidence.cluster_name);
         let is_listed =
             |step: &&Step| step.member_id.is_some_and(|id| self.plan.base.member(id).is_some());
@@ -364,12 +370,36 @@ impl<'p> State<'p> {
         }
         now.evidence.intent = self.intent();
         let again = build(&now);
-        let (left, expected) = (self.work_left(&again), self.work_left(self.plan));
-        if again.applyable && left.is_some() && left == expected {
+        let left = self.work_left(&again);
+        if again.applyable && left.as_ref().is_some_and(|left| self.is_same_work(left, &expected)) {
             return Ok(());
         }
         let findings: Vec<_> = again.findings.iter().map(ToString::to_string).collect();
         Err(format!("the file now gives {left:?} instead of {expected:?}\n{}", findings.join("\n")))
+    }
+
+    /// Whether a new plan does the `expected` work, in any order. Unlike the first plan, it can leave out a finished
+    /// restart that comes after an unfinished one, and it repeats that of a member that has crashed since.
+    fn is_same_work(&self, planned: &[Action], expected: &[Action]) -> bool {
+        let is_done = |action: &Action| {
+            is_restart(action) && !self.servers.cluster.members[&action.member].has_old_process
+        };
+        let is_unconfirmed = |action: &Action| {
+            self.restarts().any(|it| it == action) && self.crashed.contains(&action.member)
+        };
+        planned.iter().all(|action| expected.contains(action) || is_unconfirmed(action))
+            && expected.iter().all(|action| planned.contains(action) || is_done(action))
+    }
+
+    /// etcd ends a downgrade by itself once every member runs the older version.
+    fn end_finished_downgrade(&mut self) {
+        let (cluster, wanted) = (&mut self.servers.cluster, self.plan.topology.cluster.version);
+        let mut ops = self.plan.steps.iter().map(|step| &step.action.op);
+        if ops.any(|op| matches!(op, Op::EnableDowngrade { .. }))
+            && cluster.members.values().all(|member| member.version == wanted)
+        {
+            cluster.disturbances.clear();
+        }
     }
 
     fn observe(&self) -> Observation {

@@ -281,7 +281,8 @@ async fn a_run_that_continues_skips_what_is_defragmented() {
 
     stage.run("apply -f test.yaml --restart all --yes --until 1", 0);
     stage.run("apply -f test.yaml --defragment m2 --yes", 0);
-    assert!(stage.run("plan -f test.yaml --restart all", 0).contains("1 of 4 steps are done"));
+    let rest = stage.run("plan -f test.yaml --restart all", 0);
+    assert!(rest.contains("[W0421]") && rest.matches("  restart m").count() == 2, "{rest}");
 }
 
 #[tokio::test]

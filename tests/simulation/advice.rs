@@ -20,7 +20,7 @@ crash 2
 apply --restart m2";
 
 /// The story that ends with a help, words of that help, and what the operator does then.
-const SITUATIONS: [(&str, &str, &str); 9] = [
+const SITUATIONS: [(&str, &str, &str); 8] = [
     (
         "cluster m1 m2 m3 version=3.5 hooks=install\nfile m1 m2 m3 version=3.6\napply ! kill after install 1\nstatus",
         "apply a file that has `install.from` or an `install` hook",
@@ -45,11 +45,6 @@ const SITUATIONS: [(&str, &str, &str); 9] = [
         "apply",
     ),
     (
-        "cluster m1 m2 m3 version=3.6\nfile m1 m2:2390 m3 version=3.6\napply --until 1\nreboot 1\nreboot 3\nfile m1 m2:2390 m3 m4 version=3.6\napply",
-        "if it does not listen at its peer URLs yet",
-        "file m1 m2:2390 m3 version=3.6\napply --restart m2",
-    ),
-    (
         "cluster m1 m2 m3 version=3.6 hooks=drain\napply --restart m2 ! kill after beforeStop 1\nvanish 1\ncrash 2\nrecover",
         "run `afterStart` for it manually",
         "file m2 m3 m4 version=3.6\napply",
@@ -71,6 +66,14 @@ fn each_help_leads_on() {
             && life.judge.breach.is_none();
         assert!(was_advised && is_well, "{help}\n{}", life.transcript.unwrap().join("\n"));
     }
+}
+
+#[test]
+fn another_change_restarts_a_member_that_has_new_peer_urls() {
+    let story = "cluster m1 m2 m3 version=3.6\nfile m1 m2:2390 m3 version=3.6\napply --until 1\n\
+                 reboot 1\nreboot 3\nfile m1 m2:2390 m3 m4 version=3.6\napply";
+    let printed = last_output(story);
+    assert!(printed.contains("restart m2, addLearner m4"), "{printed}");
 }
 
 #[test]

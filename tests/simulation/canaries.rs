@@ -54,7 +54,8 @@ fn repairs_bootstraps_and_single_replacements_do_not_wait() {
 fn a_retry_watches_the_member_that_an_earlier_run_restarted() {
     let watched =
         watches(&format!("{CLUSTER}\napply --restart all --until 1\napply --restart all"));
-    assert_eq!(watched, ["m2 for 10s", "m2 as the leader for 10s"]);
+    // The first restart of the rest is a canary too, as its plan says.
+    assert_eq!(watched, ["m2 for 10s", "m3 for 10s", "m2 as the leader for 10s"]);
 }
 
 #[test]
