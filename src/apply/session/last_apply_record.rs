@@ -165,7 +165,9 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         self.record.recovery = restore.and_then(|intent| intent.recovery());
 
         self.inherit_settings(settings.ok(), observation);
-        if let Some(earlier) = repeated {
+        if let Some(earlier) =
+            earlier.as_ref().filter(|it| is_repeated(it) || self.plan.continues())
+        {
             self.inherit_joins(earlier, observation);
         }
         self.continue_review_without_hosts(&scope);
