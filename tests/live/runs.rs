@@ -145,7 +145,7 @@ async fn apply(
         interrupts,
     };
     let flags = SessionFlags { lock_timeout: Some(Duration::from_secs(30)), ..<_>::default() };
-    run_session(&plan, RunOptions::from(&plan), &flags, &mut access, person).await.result
+    Box::pin(run_session(&plan, RunOptions::from(&plan), &flags, &mut access, person)).await.result
 }
 
 impl Drop for Stage {
