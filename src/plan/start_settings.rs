@@ -28,10 +28,12 @@ use crate::model::evidence::hosts::{
 use crate::model::evidence::originals::StartOriginals;
 use crate::model::evidence::secret_values;
 use crate::model::evidence::settings_record::SettingsBase;
+use crate::model::topology::TlsSide;
 use crate::model::topology::{MemberSpec, Topology};
 use crate::plan::diff::pair::kept;
 use crate::plan::job::Job;
 use crate::plan::requirements::{DefaultsScope, NewCluster};
+use crate::plan::start_settings::listeners::Plain;
 use std::collections::BTreeMap;
 
 pub(crate) use inheritance::SettingsSource;
@@ -104,9 +106,14 @@ impl StartSettings {
             }
             None => facts.defaults.clone(),
         };
-        values.extend(listeners::merged(job, facts, &inherited, new_cluster.is_some()));
         let mut own = facts.settings().unwrap_or_default();
         own.extend(inherited.clone());
+        let plain = match &job.entry {
+            Some(entry) if entry.host.has_tls_section && new_cluster.is_some() => Plain::Closed,
+            Some(entry) if tls_defaults::gets_tls(entry, &own, TlsSide::Clients) => Plain::Doubled,
+            _ => Plain::Kept,
+        };
+        values.extend(listeners::merged(job, facts, &inherited, plain));
         for (key, value) in inherited.into_iter().chain(leftovers) {
             values.entry(key).or_insert(value);
         }

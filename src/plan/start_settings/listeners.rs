@@ -17,6 +17,24 @@ pub(crate) const LISTENERS: [SettingName; 4] = [
     SettingName::named("ETCD_LISTEN_METRICS_URLS"),
 ];
 
+/// What a start does with a member's plain listeners.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Plain {
+    Kept,
+    /// It gets its first certificates, and its clients still use http. So it serves both, even if a recovery goes
+    /// straight to https URLs.
+    Doubled,
+    /// It belongs to a new cluster with `tls`.
+    Closed,
+}
+
+/// Adds an https listener beside each plain one. etcd serves both on one port.
+pub(super) fn with_https_twins(present: &Urls) -> Urls {
+    let ports = present.iter().filter(|url| !url.is_socket());
+    let twins = ports.map(|url| url.with_scheme(Scheme::Https)).filter(|it| !present.contains(it));
+    present.iter().cloned().chain(twins).collect()
+}
+
 pub(super) fn is_plain(url: &Url) -> bool {
     !url.is_https() && !url.as_str().starts_with("unixs:")
 }
@@ -45,7 +63,7 @@ pub(super) fn merged(
     job: &Job,
     facts: &HostFacts,
     inherited: &SettingValues,
-    is_new_cluster: bool,
+    plain: Plain,
 ) -> SettingValues {
     let Some(entry) = &job.entry else { return SettingValues::new() };
     let own = facts.settings().unwrap_or_default();
@@ -77,8 +95,13 @@ pub(super) fn merged(
             .filter(|url| !job.closes.contains(&side.key, url))
             .cloned()
             .collect();
-        if is_new_cluster && entry.host.has_tls_section {
-            present = without_plain(&present, side.wanted);
+        let jumps_to_https = side.key == SettingName::LISTEN_CLIENT_URLS
+            && is_default
+            && !side.advertised.iter().any(is_plain);
+        match plain {
+            Plain::Closed => present = without_plain(&present, side.wanted),
+            Plain::Doubled if jumps_to_https => present = with_https_twins(&present),
+            Plain::Doubled | Plain::Kept => {}
         }
 
         let is_in_use = facts.running().is_none_or(|running| urls(running, &side.key) == present);

@@ -1,10 +1,11 @@
 //! The TLS settings that a member gets from the file's `tls` section, unless its host or its peers have their own.
 
 use crate::base::text::sha256;
-use crate::base::url::{Scheme, Url, Urls};
+use crate::base::url::{Url, Urls};
 use crate::model::etcd_config::{SettingName, SettingValues, urls};
 use crate::model::evidence::hosts::{Supervisor, variables};
 use crate::model::topology::{MemberSpec, TlsSide};
+use crate::plan::start_settings::listeners::with_https_twins;
 
 /// The DNS name that marks a certificate as a member's. It is the same in every cluster, so that no rename can lock a
 /// peer out, and no host can have a name under `.invalid` (RFC 2606).
@@ -71,7 +72,8 @@ pub(super) fn of_side(side: TlsSide) -> SettingValues {
         .into()
 }
 
-fn gets_tls(entry: &MemberSpec, own: &SettingValues, side: TlsSide) -> bool {
+/// Whether `tls` gives this side its first certificates.
+pub(super) fn gets_tls(entry: &MemberSpec, own: &SettingValues, side: TlsSide) -> bool {
     let [certificate, automatic] = ["CERT_FILE", "AUTO_TLS"].map(|ending| side.variable(ending));
     let has_tls = is_set(own, &certificate)
         || is_set(own, &automatic)
@@ -93,16 +95,12 @@ fn client_listeners(entry: &MemberSpec, values: &SettingValues, is_new: bool) ->
         return None;
     }
 
-    let mut all: Vec<Url> = urls(values, &key).iter().cloned().collect();
+    let mut all = urls(values, &key);
     if !entry.client_urls.iter().any(Url::is_https) {
-        let twins =
-            all.iter().filter(|url| !url.is_socket()).map(|url| url.with_scheme(Scheme::Https));
-        let twins: Vec<_> = twins.filter(|twin| !all.contains(twin)).collect();
-        all.extend(twins);
+        all = with_https_twins(&all);
     }
 
     let serves_loopback = all.iter().any(|url| url.is_wildcard() || url.is_localhost());
     let loopback = all.iter().find(|url| url.is_https()).map(|url| url.on_host("127.0.0.1"));
-    all.extend(loopback.filter(|_| is_new && !serves_loopback));
-    Some(all.into_iter().collect())
+    Some(all.iter().cloned().chain(loopback.filter(|_| is_new && !serves_loopback)).collect())
 }
