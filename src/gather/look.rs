@@ -101,7 +101,8 @@ pub(super) async fn look_until_settled(
         let is_starting = waited < START && (!has_quorum || live.members.iter().any(starts));
         let is_electing =
             waited < LONGEST_ELECTION && live.disturbances.contains_key(&Disturbance::Election);
-        if !is_starting && !is_electing && !is_counting(cluster, began) {
+        let is_settling = is_electing || (waited < LONGEST_ELECTION && awaits_version(&live));
+        if !is_starting && !is_settling && !is_counting(cluster, began) {
             // If the quorum is still missing after this long, the cause is not an election.
             if !has_quorum {
                 live.disturbances.remove(&Disturbance::Election);
@@ -111,6 +112,15 @@ pub(super) async fn look_until_settled(
 
         cluster.sleep(PAUSE).await;
     }
+}
+
+/// Whether a downgrade has just begun or is about to end. Both look the same, until the leader's next check in a few
+/// seconds.
+fn awaits_version(live: &Observation) -> bool {
+    let runs_it = |member: &LiveMember| {
+        member.version.zip(live.version).is_some_and(|(runs, all)| runs.minor == all.minor)
+    };
+    live.disturbances.contains_key(&Disturbance::Downgrade) && live.members.iter().all(runs_it)
 }
 
 /// Whether an observation has failed only because no member answers.

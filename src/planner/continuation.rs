@@ -25,7 +25,7 @@ use crate::planner::progress::done::earlier_restarts::ProcessComparison;
 use crate::planner::progress::still_pending::{behind_alarm, still_pending};
 use crate::planner::situation::Situation;
 
-pub(super) use notices::add_notices;
+pub(super) use notices::{add_notices, at_start_of};
 
 /// Finds out what the unfinished apply, if there is one, means for the request.
 pub(super) fn open_change(planner: Planner<'_>) -> OpenChange {
@@ -147,13 +147,16 @@ pub(super) fn restarts(planner: Planner<'_>) -> BTreeMap<Name, &'static str> {
     members.filter_map(|(entry, member)| Some((entry.name.clone(), reason(member)?))).collect()
 }
 
-/// Returns the members whose restart a killed run may have sent. They go first, in the order of that run.
+/// Returns the members that go first: one that must listen on its new peer URLs, and then those whose restart a killed
+/// run may have sent, in the order of that run.
 pub(super) fn begun_restarts(planner: Planner<'_>) -> Vec<Name> {
     let Some(open) = planner.open.filter(|open| open.is_continued) else { return Vec::new() };
     let members = kept(planner.file, &planner.recording.live);
     let begun = |(entry, member): (&MemberSpec, &LiveMember)| {
         let restart = open.pending.restarts.get(&member.id)?;
-        (restart.state == RestartState::Begun).then(|| (restart.turn, entry.name.clone()))
+        let can_wait = restart.cause != RestartCause::PeerUrls;
+        let is_first = restart.state == RestartState::Begun || !can_wait;
+        is_first.then(|| ((can_wait, restart.turn), entry.name.clone()))
     };
     let in_turn: BTreeMap<_, _> = members.into_iter().filter_map(begun).collect();
     in_turn.into_values().collect()

@@ -50,10 +50,7 @@ fn continues(plan: &Plan, open: &OpenChange, intent: &Intent, now: &Recording) -
         if open.pending.started.contains(&member.id)
             && intent.restarts().contains(&plan.name(member))
         {
-            let at = member
-                .started_at
-                .map_or_default(|at| format!(" at {}", date((at / 1000).cast_signed())));
-            left_out.push(format!("{member} was restarted{at}"));
+            left_out.push(format!("{member} was restarted{}", at_start_of(member)));
         }
         left_out.extend(
             intent
@@ -76,6 +73,11 @@ fn continues(plan: &Plan, open: &OpenChange, intent: &Intent, now: &Recording) -
     let message =
         format!("this continues an apply that has not finished: {done} of {all} steps are done");
     Some(Code::ResumingApply.warning(message).details(by).details(left_out))
+}
+
+/// Returns when a member's process has started, as the end of a sentence, or nothing if it does not report that.
+pub(in crate::planner) fn at_start_of(member: &LiveMember) -> String {
+    member.started_at.map_or_default(|at| format!(" at {}", date((at / 1000).cast_signed())))
 }
 
 fn has_own_step(plan: &Plan, member: &LiveMember) -> bool {

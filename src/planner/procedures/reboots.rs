@@ -15,6 +15,7 @@ use crate::model::record::reboots::{HostRebootState, Reboots};
 use crate::plan::Plan;
 use crate::plan::diff::{Change, ChangeKind};
 use crate::plan::purpose::PlanPurpose;
+use crate::planner::continuation::at_start_of;
 use crate::planner::draft::PlanDraft;
 use crate::planner::host_readiness::preflight::reboots::shared_host;
 use crate::planner::order::what_comes_first::Graph;
@@ -169,7 +170,9 @@ fn continuation(plan: &Plan, earlier: &Reboots) -> Option<Finding> {
         HostRebootState::Requested { .. } => Some(format!(
             "the reboot for {member} has begun: its hook has run, and the request is repeated only if the host has not gone down"
         )),
-        HostRebootState::Done => Some(format!("the host of {member} has booted, and is not rebooted again")),
+        HostRebootState::Done => {
+            Some(format!("the host of {member} has booted{}, and is not rebooted again", at_start_of(member)))
+        }
     });
 
     let lines: Vec<_> = lines.collect();
