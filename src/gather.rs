@@ -26,7 +26,6 @@ use crate::model::evidence::features::Features;
 use crate::model::evidence::hosts::{MemberSites, ProbeScope};
 use crate::model::evidence::originals::HostSettings;
 use crate::model::evidence::recording::{Evidence, Recording};
-use crate::model::evidence::settings_record::SettingsRecord;
 use crate::model::topology::{Hook, Topology, TopologyFile};
 use crate::plan::diff::pair::fits;
 use crate::plan::job::Job;
@@ -61,13 +60,12 @@ pub(crate) async fn recording(
     let unprobed = file.filter(|file| !file.topology.driver.capabilities().probes_hosts);
     let listening =
         OptionFuture::from(unprobed.map(|file| listening(file.topology, &live, cluster)));
-    let (certificates, data, listening, installs, settings, suspects) = tokio::join!(
+    let (certificates, data, listening, installs, record) = tokio::join!(
         certificates,
         cluster.compare(&live),
         listening,
         installs::read(cluster, &live),
-        Box::pin(last_apply::settings(cluster, &live)),
-        Box::pin(last_apply::suspects(cluster, &live))
+        last_apply::read_with_intent(cluster, &live),
     );
 
     let has_hook = |hook| file.is_some_and(|file| file.topology.hooks.program(hook).is_some());
@@ -78,14 +76,6 @@ pub(crate) async fn recording(
         checks.push(unread.clone());
     }
 
-    let unread_keys = settings.as_ref().err().cloned();
-    let SettingsRecord {
-        given,
-        originals,
-        is_managed_by_kubespray,
-        lacks_listed_defaults,
-        cluster_name,
-    } = settings.unwrap_or_default();
     let evidence = Evidence {
         checks,
         databases: cluster.databases(),
@@ -95,18 +85,9 @@ pub(crate) async fn recording(
         installs: installs.unwrap_or_default().unproven(&live),
         listening: listening.unwrap_or_default(),
         removed_corrupt: cluster.removed_corrupt(&live).await,
-        intent: last_apply::intent(cluster, &live).await?,
-        unread_keys,
         needs_admin_certificate: topology.is_some_and(|it| it.tls.is_some() && !it.has_admin())
             && cluster.needs_admin_certificate().await,
-        settings: given,
-        originals,
-        is_managed_by_kubespray,
-        lacks_listed_defaults,
-        cluster_name,
         local_settings: file.map_or_default(|file| local_settings(file, &live)),
-        unfinished_starts: unfinished_starts(cluster, &live).await,
-        suspects: suspects.into_keys().collect(),
         out_of_service: if has_hook(Hook::AfterStart) {
             out_of_service::read(cluster, &live).await
         } else {
@@ -116,7 +97,7 @@ pub(crate) async fn recording(
             Some(version) => cluster.features(&live, version).await,
             None => Features::default(),
         },
-        ..Evidence::default()
+        ..record?.into_evidence(&live)
     };
 
     live.addresses = resolve_host_names(&live.members, topology, cluster).await;
@@ -167,24 +148,6 @@ fn local_settings(
         }
     }
     all
-}
-
-/// Returns the members that an unfinished change has started, each with the digest of the file that it was started
-/// with. A healthy cluster whose last apply has finished is not asked.
-async fn unfinished_starts(cluster: &impl Etcd, live: &Observation) -> BTreeMap<MemberId, String> {
-    let mut starts = BTreeMap::new();
-    let is_healthy = live.down().next().is_none();
-    if live.last_apply.as_ref().is_none_or(|last| last.finished && is_healthy) {
-        return starts;
-    }
-
-    let Ok(Some(change)) = last_apply::change(cluster, live).await else { return starts };
-    for member in &live.members {
-        if let Some(start) = change.unfinished_start(member) {
-            starts.insert(member.id, start.topology.clone());
-        }
-    }
-    starts
 }
 
 /// Returns the recording that a move of the only voter saved on its new host, because no member answers during that

@@ -245,8 +245,8 @@ async fn check_hosts_of_saved(
     if plan.reboots_hosts()
         && let Some(now) = now
     {
-        let earlier = last_apply::reboots(cluster, &now).await.unwrap_or_default();
-        left = left.without_begun_reboots(&earlier);
+        let earlier = last_apply::read(cluster, &now).await.into_evidence(&now);
+        left = left.without_begun_reboots(&earlier.reboots());
     }
 
     let checked = Box::pin(check_hosts(&left, hosts)).await;

@@ -34,7 +34,7 @@ pub(super) async fn check_saved(
         return Ok(planned);
     }
 
-    let record = last_apply::settings(cluster, &plan.base).await;
+    let record = last_apply::read(cluster, &plan.base).await.known_settings();
     let name = record.as_ref().map(|record| record.cluster_name.as_deref());
     let now = if matches!(name, Ok(Some(_))) || plan.keeps_one_of(&plan.base) {
         plan.base.clone()

@@ -17,11 +17,11 @@ use crate::gather::look::look;
 use crate::live::backend::records::last_apply;
 use crate::live::backend::{Backend, Etcd, HostOperations as _, Lease as _};
 use crate::live::etcd::LockAttempt;
-use crate::live::etcd::lock::key_unavailable;
 use crate::model::cluster::observation::{Disturbance, Observation};
 use crate::model::cluster::op::{AlarmKind, Op};
 use crate::model::cluster::quorum::Standing;
 use crate::model::evidence::databases::{may_be_full, nearly_full};
+use crate::model::record::Record;
 use crate::model::topology::TopologyFile;
 use crate::plan::diff::ChangeKind;
 use crate::plan::purpose::PlanPurpose;
@@ -385,12 +385,17 @@ async fn record_shortfall(
         LockAttempt::Taken(lock) => lock,
         LockAttempt::Held(why) | LockAttempt::BlockedByAlarm(why) => return Err(why),
     };
-    let mut written = last_apply::reopen_change(&**cluster, &plan.plan_id).await;
-    if let Some((member, failure)) = aftermath.failed_member.filter(|_| written.is_ok()) {
-        written = last_apply::add_failure(&**cluster, member, failure).await;
-    }
+    let reopen = |record: &mut Record| {
+        let Some(change) = &mut record.change else { return };
+        change.finished &= change.plan_id != plan.plan_id;
+        change.failed.extend(aftermath.failed_member);
+    };
+    let written = match cluster.look().await {
+        Ok(live) => last_apply::update(&**cluster, &live, reopen).await.map(drop),
+        Err(why) => why.into_iter().next().map_or(Ok(()), Err),
+    };
     lock.release().await;
-    written.map_err(key_unavailable)
+    written
 }
 
 impl Plan {

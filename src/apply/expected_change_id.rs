@@ -75,13 +75,14 @@ pub(super) async fn was_reviewed_without_hosts(
     cluster: &impl Etcd,
 ) -> bool {
     plan.settings_base().is_some_and(|base| !base.found.is_empty())
-        && Box::pin(last_apply::settings(cluster, &plan.base))
+        && last_apply::read(cluster, &plan.base)
             .await
+            .known_settings()
             .is_ok_and(|record| plan.scope_without_hosts(&record.given).id() == expected)
 }
 
 /// Reads the intent of an unfinished apply. Returns `None` if there is none, or the cluster cannot be observed.
 pub(crate) async fn unfinished_apply(cluster: &impl Etcd) -> Result<Option<Intent>, Finding> {
     let Ok(live) = cluster.look().await else { return Ok(None) };
-    last_apply::intent(cluster, &live).await
+    Ok(last_apply::read_with_intent(cluster, &live).await?.unfinished(&live).cloned())
 }

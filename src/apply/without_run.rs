@@ -11,18 +11,19 @@ use crate::base::exit_code::Exit;
 use crate::base::finding::{Code, Finding};
 use crate::base::text::Text;
 use crate::live::backend::records::deferred::{self, DeferredWrites};
-use crate::live::backend::records::last_apply::{self, ApplyAuthor, ApplyStateToRecord};
+use crate::live::backend::records::last_apply;
 use crate::live::backend::{Etcd, HostOperations, Lease as _, WriteError};
 use crate::live::etcd::LockAttempt;
 use crate::live::etcd::lock::key_unavailable;
 use crate::model::cluster::observation::Observation;
 use crate::model::evidence::hosts::MemberSites;
 use crate::model::evidence::settings_record::SettingsBase;
+use crate::model::record::Record;
 use crate::model::record::intent::LAST_APPLY_KEY;
+use crate::model::record::last_change::CiRun;
 use crate::plan::Plan;
 use crate::plan::caveats::Caveat;
 use crate::plan::outline::outline;
-use crate::plan::step_safety::unfinished_apply;
 use crate::planner::drift::reverts::cleanup_jobs;
 use crate::planner::progress::done::earlier_restarts::ProcessComparison;
 use crate::planner::request::PlanTask;
@@ -61,18 +62,22 @@ pub(super) async fn end_without_run(
         return Some(Exit::Refused);
     }
 
-    if matches!(task, Some(PlanTask::Change(_)))
-        && let Some(rejection) = Box::pin(find_rejected_write(&plan.base, &**cluster)).await
+    let record = &last_apply::read(&**cluster, &plan.base).await;
+    let unfinished = record.unfinished(&plan.base);
+    let is_change = matches!(task, Some(PlanTask::Change(_)));
+    if is_change
+        && let Some(rejection) = Box::pin(find_rejected_write(record, &plan.base, &**cluster)).await
     {
         say(rejection);
         return Some(Exit::Refused);
     }
 
-    let new_name = match task {
-        Some(PlanTask::Change(_)) | None => Box::pin(name_to_record(plan, &**cluster)).await,
-        Some(_) => None,
-    };
-    let old_name = new_name.as_ref().and_then(|it| it.replaces.as_deref());
+    let mut named = record.settings.clone();
+    plan.record_name(&mut named);
+    let has_new_name = (is_change || task.is_none())
+        && record.unread.is_none()
+        && named.cluster_name != record.settings.cluster_name;
+    let old_name = record.settings.cluster_name.as_deref().filter(|_| has_new_name);
     let not_renamed = |from: &str| format!("The cluster keeps its name, `{from}`.").into();
 
     let expected = flags.expected_id.as_deref();
@@ -101,19 +106,31 @@ pub(super) async fn end_without_run(
     let done = if is_renewal_left { Exit::Partial } else { Exit::Done };
 
     // Unfinished upkeep must not hold a pipeline up.
-    let is_manual_change = expected.is_none() && matches!(task, Some(PlanTask::Change(_)));
-    let leaves_work = plan.has(Caveat::LeavesEarlierWork)
-        || (is_manual_change && has_upkeep_left(&plan.base, &**cluster).await);
+    let upkeep = unfinished.filter(|intent| intent.is_upkeep());
+    let has_upkeep_left = upkeep
+        .is_some_and(|it| !it.remaining(&plan.base, &ProcessComparison::default()).is_empty());
+    let leaves_work =
+        plan.has(Caveat::LeavesEarlierWork) || (is_change && expected.is_none() && has_upkeep_left);
     let keeps_record = leaves_work && !agrees(Consent::DropEarlierWork);
     if keeps_record {
         say("The earlier apply still counts as unfinished, because it left work pending.".into());
     }
 
-    let supersedes = supersedes_unfinished_apply(plan, task, &**cluster).await;
+    // Upkeep ends only earlier upkeep, because it says nothing about an unfinished change of members.
+    let supersedes = match task {
+        Some(PlanTask::Change(_)) => {
+            record.apply.iter().any(|last| !last.finished)
+                || record.change.iter().any(|last| !last.finished)
+        }
+        Some(PlanTask::Upkeep(_)) => upkeep.is_some(),
+        Some(PlanTask::Destroy | PlanTask::Recover { .. }) | None => false,
+    };
+    let has_found_kubespray = plan.sites().and_then(MemberSites::are_managed_by_kubespray)
+        == Some(true)
+        && record.unread.is_none()
+        && !record.settings.is_managed_by_kubespray;
     let has_found_settings = plan.settings_base().is_some_and(SettingsBase::has_updates)
-        || (matches!(task, Some(PlanTask::Change(_)))
-            && Box::pin(has_found_kubespray(plan, &**cluster)).await);
-    let has_new_name = new_name.is_some();
+        || (is_change && has_found_kubespray);
     let update = if !keeps_record && (supersedes || has_found_settings) {
         Some(ApplyRecordUpdate::FinishedApply)
     } else {
@@ -124,8 +141,8 @@ pub(super) async fn end_without_run(
         return Some(done);
     }
 
-    let author = ApplyAuthor { by: cluster.holder(), ci: flags.ci.clone() };
-    if let Err(why) = update_records(plan, update, old_name, author, cluster, hosts).await {
+    if let Err(why) = update_records(plan, update, old_name, flags.ci.clone(), cluster, hosts).await
+    {
         let omissions = [
             (supersedes && !keeps_record, "The earlier apply still counts as unfinished"),
             (has_found_settings, "The settings were not recorded"),
@@ -145,40 +162,14 @@ pub(super) async fn end_without_run(
     Some(done)
 }
 
-/// Whether the hosts show that kubespray manages them, and the cluster has not recorded that yet.
-async fn has_found_kubespray(plan: &Plan, cluster: &impl Etcd) -> bool {
-    plan.sites().and_then(MemberSites::are_managed_by_kubespray) == Some(true)
-        && last_apply::settings(cluster, &plan.base)
-            .await
-            .is_ok_and(|it| !it.is_managed_by_kubespray)
-}
-
-/// A name that the cluster's record lacks.
-struct NewName {
-    /// `None` if it is the first one.
-    replaces: Option<String>,
-}
-
-/// Returns `None` if the plan leaves the recorded name as it is. A record that cannot be read is left alone.
-async fn name_to_record(plan: &Plan, cluster: &impl Etcd) -> Option<NewName> {
-    let mut record = last_apply::settings(cluster, &plan.base).await.ok()?;
-    let replaces = record.cluster_name.clone();
-    plan.record_name(&mut record);
-    (record.cluster_name != replaces).then_some(NewName { replaces })
-}
-
-/// Whether an unfinished compaction or defragmentation has steps left.
-async fn has_upkeep_left(live: &Observation, cluster: &impl Etcd) -> bool {
-    let intent = last_apply::intent(cluster, live).await.unwrap_or_default();
-    intent.is_some_and(|intent| {
-        intent.is_upkeep() && !intent.remaining(live, &ProcessComparison::default()).is_empty()
-    })
-}
-
 /// Repeats the write check on the voters with an unfinished change, and describes the first rejection. If that check
 /// failed after the last step, the retry has no steps that would repeat it.
-async fn find_rejected_write(live: &Observation, cluster: &impl Etcd) -> Option<Text> {
-    let change = last_apply::change(cluster, live).await.ok()??;
+async fn find_rejected_write(
+    record: &Record,
+    live: &Observation,
+    cluster: &impl Etcd,
+) -> Option<Text> {
+    let change = record.change.as_ref()?;
     for member in live.voters().filter(|member| change.unfinished_start(member).is_some()) {
         if let Some(endpoint) = &member.endpoint
             && let Err(WriteError::Rejected(why)) =
@@ -189,26 +180,6 @@ async fn find_rejected_write(live: &Observation, cluster: &impl Etcd) -> Option<
         }
     }
     None
-}
-
-/// Whether this empty apply ends an earlier, unfinished one. Upkeep ends only earlier upkeep, because it says nothing
-/// about an unfinished change of members.
-async fn supersedes_unfinished_apply(
-    plan: &Plan,
-    task: Option<&PlanTask>,
-    cluster: &impl Etcd,
-) -> bool {
-    match task {
-        Some(PlanTask::Change(_)) => {
-            unfinished_apply(&plan.base).is_some()
-                || matches!(last_apply::intent(cluster, &plan.base).await, Ok(Some(_)))
-                || matches!(last_apply::change(cluster, &plan.base).await, Ok(Some(last)) if !last.finished)
-        }
-        Some(PlanTask::Upkeep(_)) => {
-            matches!(last_apply::intent(cluster, &plan.base).await, Ok(Some(intent)) if intent.is_upkeep())
-        }
-        Some(PlanTask::Destroy | PlanTask::Recover { .. }) | None => false,
-    }
 }
 
 /// The update that an apply without steps makes to the record of the last apply.
@@ -226,7 +197,7 @@ async fn update_records(
     plan: &Plan,
     update: Option<ApplyRecordUpdate>,
     old_name: Option<&str>,
-    author: ApplyAuthor,
+    ci: Option<CiRun>,
     cluster: &Arc<impl Etcd>,
     hosts: &impl HostOperations,
 ) -> Result<(), Finding> {
@@ -237,7 +208,7 @@ async fn update_records(
 
     let written = match update {
         Some(update) => {
-            Box::pin(write_unless_stale(plan, update, old_name, author, &**cluster, hosts)).await
+            Box::pin(write_unless_stale(plan, update, old_name, ci, &**cluster, hosts)).await
         }
         None => Ok(()),
     };
@@ -251,7 +222,7 @@ async fn write_unless_stale(
     plan: &Plan,
     update: ApplyRecordUpdate,
     old_name: Option<&str>,
-    author: ApplyAuthor,
+    ci: Option<CiRun>,
     cluster: &impl Etcd,
     hosts: &impl HostOperations,
 ) -> Result<(), Finding> {
@@ -263,7 +234,7 @@ async fn write_unless_stale(
         return Err(Code::StalePlan.refusal("the cluster has changed since this plan was made"));
     };
 
-    let mut settings = last_apply::settings(cluster, &now).await.unwrap_or_default();
+    let Record { mut settings, change, .. } = last_apply::read(cluster, &now).await;
     let recorded = settings.cluster_name.clone();
     plan.update_record(&mut settings);
     plan.record_name(&mut settings);
@@ -279,21 +250,10 @@ async fn write_unless_stale(
         hosts.forget_obsolete_originals(&job).await?;
     }
     if update == ApplyRecordUpdate::SettingsAndName {
-        // The unfinished record may itself still wait on this machine.
-        deferred::flush(cluster, &now).await.map_err(key_unavailable)?;
-        return last_apply::write_settings(cluster, &now, &settings).await.map_err(key_unavailable);
+        return last_apply::update(cluster, &now, |it| it.settings = settings).await.map(drop);
     }
 
-    let earlier = last_apply::change(cluster, &now).await.unwrap_or_default();
-    last_apply::write(
-        cluster,
-        author,
-        &plan.plan_id,
-        &plan.base,
-        ApplyStateToRecord::Finished(Some(outline(plan))),
-        &settings,
-        plan.last_change(earlier.as_ref(), &BTreeSet::new(), true),
-    )
-    .await
-    .map(drop)
+    let change = plan.last_change(change.as_ref(), &BTreeSet::new(), true);
+    let apply = last_apply::of_apply(cluster, &plan.plan_id, &plan.base, ci, Some(outline(plan)));
+    last_apply::write(cluster, &plan.base, Record { change, settings, ..apply }).await.map(drop)
 }

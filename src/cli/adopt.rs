@@ -123,7 +123,7 @@ async fn observe_for_adoption(
     let observing = async {
         let cluster = cluster?;
         let live = look(&cluster).await?;
-        let record = last_apply::settings(&cluster, &live).await.ok();
+        let record = last_apply::read(&cluster, &live).await.known_settings().ok();
         Ok::<_, Vec<Finding>>((live, record))
     };
 

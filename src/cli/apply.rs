@@ -201,7 +201,7 @@ impl<'a> ClusterApply<'a> {
         if recorder.needs_health()
             && let Ok(live) = look(&*cluster).await
         {
-            let failures = last_apply::suspects(&*cluster, &live).await;
+            let failures = last_apply::read(&*cluster, &live).await.suspects(&live);
             recorder.record(|result| result.set_cluster(&live, failures));
         }
         ended

@@ -99,7 +99,7 @@ async fn save(
     let revision = cluster.revision(endpoint).await?;
 
     let in_file = wanted.map(|wanted| wanted.topology.cluster.name.as_str());
-    let recorded = last_apply::settings(&cluster, &live).await.ok().and_then(|it| it.cluster_name);
+    let recorded = last_apply::read(&cluster, &live).await.settings.cluster_name;
     let names = match in_file.or(recorded.as_deref()) {
         Some(name) => BackupNames::new(name, live.cluster_id),
         None => BackupNames::nameless(&cluster.settings().endpoints, live.cluster_id),

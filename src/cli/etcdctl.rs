@@ -123,8 +123,7 @@ fn on_this_machine(
         let flags = ConnectionFlags::of_variables().with_user(command.login());
         let cluster = flags.cluster(Some(wanted), console).await?;
         let live = look(&cluster).await?;
-        let name =
-            last_apply::settings(&cluster, &live).await.ok().and_then(|record| record.cluster_name);
+        let name = last_apply::read(&cluster, &live).await.settings.cluster_name;
         check_cluster(wanted, &live, name.as_deref())?;
         Ok(Settings {
             endpoints: best_endpoints(&live, cluster.settings()),

@@ -121,7 +121,7 @@ impl HostSource<'_> {
         let mut recorded = None;
         if self.wanted.is_some()
             && let Ok(SettingsRecord { given, originals, .. }) =
-                Box::pin(last_apply::settings(cluster, live)).await
+                last_apply::read(cluster, live).await.known_settings()
         {
             recorded = Some(SettingsBase { given, originals, ..SettingsBase::default() });
         }

@@ -84,18 +84,14 @@ async fn record_for_any_edit(
     let mut recording = Box::pin(record(Some(wanted), cluster, args, console)).await?;
 
     let Recording { live, evidence } = &mut recording;
-    let (features, last_change) =
-        tokio::join!(cluster.features(live, NEWEST_KNOWN), last_apply::change(cluster, live));
+    let (features, record) =
+        tokio::join!(cluster.features(live, NEWEST_KNOWN), last_apply::read(cluster, live));
     evidence.features = features;
     evidence.hide_foreign_settings(wanted);
-    let last_change = match last_change {
-        Err(why) if evidence.unread_keys.is_none() => {
-            let message = "cannot read the record of the last apply";
-            return Err(Code::LastApplyUnreadable.error(message).detail(why).into());
-        }
-        read => read.unwrap_or_default(),
-    };
-    Ok(RecordedState { recording, last_change })
+    if let Some(unread) = record.unread.filter(|_| evidence.unread_keys.is_none()) {
+        return Err(Vec::from_iter(unread.refusal()));
+    }
+    Ok(RecordedState { recording, last_change: record.change })
 }
 
 /// Records one cluster. `--hosts` adds its hosts if the file's driver can read them.

@@ -22,9 +22,7 @@ pub(crate) async fn left_undone(
     live: Observation,
     cluster: &impl Etcd,
 ) -> Option<Finding> {
-    let record = last_apply::settings(cluster, &live).await;
-    let unread_keys = record.as_ref().err().cloned();
-    let record = record.unwrap_or_default();
+    let record = last_apply::read(cluster, &live).await;
     let reads_hosts =
         request.reads_hosts(file.topology) && file.topology.driver.capabilities().probes_hosts;
     let installs = if plan.installs_releases() && plan.topology.cluster.version.is_some() {
@@ -34,9 +32,9 @@ pub(crate) async fn left_undone(
     };
     let evidence = Evidence {
         installs,
-        settings: record.given,
-        originals: record.originals,
-        unread_keys,
+        settings: record.settings.given,
+        originals: record.settings.originals,
+        unread_keys: record.unread,
         local_settings: local_settings(&file, &live),
         hosts: reads_hosts.then(|| unchanged_hosts(plan)),
         ..Evidence::default()

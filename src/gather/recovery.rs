@@ -40,7 +40,7 @@ pub async fn plan_recovery_or_rest(
     let file = &written.for_recovery();
     let remains = &recording.evidence.remains;
     if let Some(live) = serving(file, &remains.survey)
-        && let intent = last_apply::intent_or_restore(cluster, live).await
+        && let intent = last_apply::read(cluster, live).await.intent
         && let Some(recovered) = RecoveredCluster::new(file, remains, live, intent.as_ref())
     {
         match &recovered.begun {

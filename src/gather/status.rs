@@ -48,19 +48,17 @@ pub(crate) async fn assess(
             status.compared(cluster.compare(live).await)
         }
     };
-    let (certificates, installs, record, outcome, suspects, mut status) = tokio::join!(
+    let (certificates, installs, record, mut status) = tokio::join!(
         certificates,
         installs::read(cluster, live),
-        Box::pin(last_apply::settings(cluster, live)),
-        Box::pin(last_apply::outcome(cluster, live)),
-        Box::pin(last_apply::suspects(cluster, live)),
+        last_apply::read(cluster, live),
         compared,
     );
 
-    status.intent = Box::pin(last_apply::intent(cluster, live)).await.unwrap_or_default();
-    status.last_outcome = outcome.unwrap_or_default();
-    status.warnings.extend(rejected_writes(live, &suspects));
-    status.warnings.extend(record.err().and_then(|unread| unread.warning()));
+    status.intent = record.unfinished(live).cloned();
+    status.warnings.extend(rejected_writes(live, &record.suspects(live)));
+    status.warnings.extend(record.unread.and_then(|unread| unread.warning()));
+    status.last_outcome = record.outcome;
     // Most clusters have no `install` hook, so only a plan with that hook warns of records that cannot be read.
     status.warnings.extend(installs.unwrap_or_default().unproven(live).warnings(&live.members));
     status.warnings.extend(file.and_then(|file| members_differ(file, live)));

@@ -1,9 +1,8 @@
 //! Reads what the cluster's keys say about an unfinished apply.
 
-use crate::gather::unfinished_starts;
 use crate::live::backend::Etcd;
 use crate::live::backend::records::last_apply;
-use crate::model::evidence::settings_record::SettingsRecord;
+use crate::model::evidence::recording::Evidence;
 use crate::planner::unfinished::UnfinishedWork;
 
 impl UnfinishedWork {
@@ -11,14 +10,14 @@ impl UnfinishedWork {
     pub async fn with_keys(mut self, cluster: &impl Etcd) -> Self {
         let (Some(live), true) = (&self.live, self.exists()) else { return self };
 
-        self.evidence.intent = last_apply::intent_or_restore(cluster, live).await;
-        self.evidence.unfinished_starts = unfinished_starts(cluster, live).await;
-        self.last_change = last_apply::change(cluster, live).await.unwrap_or_default();
-
-        let SettingsRecord { given, originals, cluster_name, .. } =
-            last_apply::settings(cluster, live).await.unwrap_or_default();
-        (self.evidence.settings, self.evidence.originals) = (given, originals);
-        self.evidence.cluster_name = cluster_name;
+        let record = last_apply::read(cluster, live).await;
+        let intent = record.intent.clone();
+        self.last_change.clone_from(&record.change);
+        let Evidence { unfinished_starts, settings, originals, cluster_name, .. } =
+            record.into_evidence(live);
+        let rest = self.evidence;
+        self.evidence =
+            Evidence { intent, unfinished_starts, settings, originals, cluster_name, ..rest };
 
         if live.leader.is_some() {
             self.lock_holder = cluster.lock_holder().await;

@@ -47,6 +47,16 @@ impl Plan {
         self.requires.continues.is_some()
     }
 
+    /// Whether an earlier run of this very plan has not finished.
+    pub(crate) fn was_begun(&self, now: &Observation) -> bool {
+        now.last_apply.iter().any(|last| !last.finished && last.plan_id.as_str() == self.plan_id)
+    }
+
+    /// Whether the cluster's unfinished apply is of the same change as this plan.
+    pub(crate) fn is_open_change(&self, now: &Observation) -> bool {
+        self.continues() || self.was_begun(now)
+    }
+
     /// How many steps of the change were done before this plan was made.
     pub fn finished_steps(&self) -> usize {
         self.requires.continues.as_ref().map_or(0, |it| it.finished_steps)

@@ -243,10 +243,10 @@ impl Planner<'_> {
         if is_change && !draft.is_refused() && !draft.is_recovery() {
             draft.add(draft.rename_warning(recording.evidence.cluster_name.as_deref()));
         }
-        // A change has already been refused for the unread keys.
-        if !is_change {
-            draft.add(recording.evidence.unread_keys.as_ref().and_then(UnreadKeys::warning));
-        }
+        // A change is refused for the unread keys, or has warned that it cannot compare the settings.
+        let unread = recording.evidence.unread_keys.as_ref();
+        let is_damaged = matches!(unread, Some(UnreadKeys::Damaged(_))) && !draft.is_refused();
+        draft.add(unread.and_then(UnreadKeys::warning).filter(|_| !is_change || is_damaged));
         draft.add(recording.evidence.certificates.warnings(&recording.live));
         for client in ListedClient::all(self.file) {
             let unread = client.conflict_with_file().filter(|_| draft.sites().is_none());

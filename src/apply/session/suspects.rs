@@ -8,9 +8,9 @@ use crate::apply::session::ApplySession;
 use crate::base::finding::Code;
 use crate::live::backend::Backend;
 use crate::live::backend::records::last_apply;
-use crate::live::etcd::lock::key_unavailable;
 use crate::model::cluster::member::MemberId;
 use crate::model::cluster::observation::LiveMember;
+use crate::model::record::Record;
 use crate::model::record::last_change::{LastChange, RecordedFailure};
 
 impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
@@ -54,8 +54,12 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             return;
         }
 
-        if let Err(why) = last_apply::add_failure(&*self.etcd, member, failure).await {
-            self.say_unrecorded("which member has failed", &key_unavailable(why));
+        let add = |record: &mut Record| {
+            record.change.iter_mut().for_each(|change| _ = change.failed.insert(member, failure));
+        };
+        let live = &self.progress.last_observation;
+        if let Err(why) = last_apply::update(&*self.etcd, live, add).await {
+            self.say_unrecorded("which member has failed", &why);
         }
     }
 }

@@ -408,6 +408,7 @@ codes! {
         "W0427" RunningVersionDiffers: Other,
         "W0428" MemberFailedDuringRun: Other,
         "W0430" RecordsPermissionDenied: Other,
+        "W0431" RecordIsDamaged: Other,
         "W0441" AlarmBlocksWrite: Other,
         "W0461" BackupsNotPruned: Other,
         "W0470" BackupMayBeStale: Other,

@@ -5,7 +5,6 @@ use crate::model::evidence::recording::Recording;
 use crate::model::record::intent::Intent;
 use std::collections::BTreeSet;
 
-use crate::apply::expected_change_id;
 use crate::base::finding::{Code, Finding, Severity};
 use crate::base::text::Text;
 use crate::cli::apply::recorder::ResultRecorder;
@@ -360,15 +359,11 @@ impl SurveyedCluster {
         let (plan, _) =
             plan_file(wanted, request, flags, patience, (cluster, machines), console).await?;
 
-        let last_change = last_apply::change(cluster, &plan.base).await;
-        let intent = if plan.needs_run() {
-            expected_change_id::unfinished_apply(cluster).await?
-        } else {
-            None
-        };
-        let continued = continued_changes(&plan, intent.as_ref());
-        let stamp = last_change.as_ref().ok().map(|last| LastChange::stamp(last.as_ref()));
-        let last_change = last_change.unwrap_or_default();
+        let record = last_apply::read_with_intent(cluster, &plan.base).await?;
+        let intent = record.unfinished(&plan.base).filter(|_| plan.needs_run());
+        let continued = continued_changes(&plan, intent);
+        let last_change = record.change;
+        let stamp = record.unread.is_none().then(|| LastChange::stamp(last_change.as_ref()));
 
         // An unfinished apply may have left the members with different data, which only their hashes would show.
         let is_doubtful = !plan.needs_run() && last_change.iter().any(|last| !last.finished);

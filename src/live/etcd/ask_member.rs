@@ -18,6 +18,7 @@ use super::metrics::{Metrics, NO_LEADER};
 use super::{Cluster, error_message, with_timeout};
 use crate::base::url::{Url, Urls};
 use crate::base::version::Version;
+use crate::live::backend::records::last_apply::apply_in;
 use crate::model::cluster::member::{MemberId, Role};
 use crate::model::cluster::observation::{LastApply, LiveMember};
 use crate::model::record::intent::LAST_APPLY_KEY;
@@ -255,8 +256,8 @@ impl Cluster {
         let read = async |mut client: Client| client.get(LAST_APPLY_KEY, own.clone()).await;
         match self.ask(endpoint, self.limit(endpoint), read).await {
             Ok(found) => {
-                let note = found.kvs().first().map(|note| serde_json::from_slice(note.value()));
-                ReadOutcome { is_linearizable: has_leader, last_apply: note.and_then(Result::ok) }
+                let last_apply = found.kvs().first().and_then(|it| apply_in(it.value()));
+                ReadOutcome { is_linearizable: has_leader, last_apply }
             }
             // etcd checks permissions after linearizing the read, so a denial also proves a quorum.
             Err(error) => ReadOutcome {

@@ -9,8 +9,9 @@ use crate::base::text::Text;
 
 const GRANT: &str = "for a user of your own that only reads, let one of its roles read them: `etcdctl role grant-permission ROLE read etcdplan/ --prefix`";
 const ADD_ROLE: &str = "if that user has no role, add one first: `etcdctl role add ROLE`, then `etcdctl user grant-role USER ROLE`";
+const IF_NEWER: &str = "if a newer etcdplan has written it, use that version";
 const IF_DAMAGED: &str =
-    "if the key is damaged, delete it while no apply is running: `etcdctl del etcdplan/last-apply`";
+    "otherwise delete it while no apply is running: `etcdctl del etcdplan/last-apply`";
 
 /// Why the keys below `etcdplan/` could not be read.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -18,39 +19,46 @@ const IF_DAMAGED: &str =
 pub(crate) enum UnreadKeys {
     /// The user lacks permission. Holds etcd's message.
     Denied(Text),
-    /// The read failed for a reason other than permissions, or the record is damaged. Holds the error message.
+    /// The read failed for a reason other than permissions. Holds etcd's message.
     Failed(Text),
+    /// The value of `etcdplan/last-apply` cannot be parsed. Holds the parser's message.
+    Damaged(Text),
     /// Nobody has tried. The plan only checks a hint, or reproduces one that an early release saved.
     #[serde(skip)]
     NotAsked,
 }
 
 impl UnreadKeys {
-    /// Returns a warning if the user lacks permission. Most other failures are temporary, or show in the health of the
-    /// members.
+    /// Returns a warning if the user lacks permission, or the record is damaged. Most other failures are temporary, or
+    /// show in the health of the members.
     pub(crate) fn warning(&self) -> Option<Finding> {
-        let Self::Denied(why) = self else { return None };
-        let message = "this user may not read the keys under `etcdplan/`, so an unfinished apply goes unnoticed";
-        Some(
-            Code::RecordsPermissionDenied
-                .warning(message)
-                .detail(why.as_str())
-                .help(StockHint::LogInAsRoot)
-                .help(GRANT)
-                .help(ADD_ROLE),
-        )
+        let (code, what) = match self {
+            Self::Denied(_) => {
+                (Code::RecordsPermissionDenied, "this user may not read the keys under `etcdplan/`")
+            }
+            Self::Damaged(_) => (Code::RecordIsDamaged, "the record of the last apply is damaged"),
+            Self::Failed(_) | Self::NotAsked => return None,
+        };
+        self.explain(code.warning(format!("{what}, so an unfinished apply goes unnoticed")))
     }
 
     /// Refuses a plan that needs the record of the members' settings. Returns `None` if nobody has tried to read it.
     pub(crate) fn refusal(&self) -> Option<Finding> {
         let message =
             "the settings cannot be compared, because the keys under `etcdplan/` cannot be read";
-        let refusal = Code::RecordedSettingsUnreadable.refusal(message);
+        self.explain(Code::RecordedSettingsUnreadable.refusal(message))
+    }
+
+    fn explain(&self, finding: Finding) -> Option<Finding> {
         Some(match self {
             Self::Denied(why) => {
-                refusal.detail(why.as_str()).help(StockHint::LogInAsRoot).help(GRANT).help(ADD_ROLE)
+                finding.detail(why.as_str()).help(StockHint::LogInAsRoot).help(GRANT).help(ADD_ROLE)
             }
-            Self::Failed(why) => refusal.detail(why.as_str()).help(IF_DAMAGED),
+            Self::Failed(why) => finding.detail(why.as_str()).help("run the same command again"),
+            Self::Damaged(why) => finding
+                .detail(format!("`etcdplan/last-apply` is damaged: {}", why.as_str()))
+                .help(IF_NEWER)
+                .help(IF_DAMAGED),
             Self::NotAsked => return None,
         })
     }

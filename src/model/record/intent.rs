@@ -232,10 +232,10 @@ impl Intent {
 
     /// The members that a later plan must restart, even if they run with its settings. A different file
     /// withdraws the restarts that only wrote this file's settings.
-    pub(crate) fn required_restarts(&self, later: &Self) -> BTreeSet<Name> {
+    pub(crate) fn required_restarts(&self, later: &Topology) -> BTreeSet<Name> {
         let is_withdrawn = |name: &Name| {
             let mut own = self.steps.iter().filter(|step| step.member == *name);
-            !self.has_same_file(later)
+            !self.is_for(later)
                 && own.all(|step| matches!(step.op(), Op::Restart { .. } | Op::MoveLeader { .. }))
                 && self.old_member(name).is_some_and(|it| self.with_new_settings.contains(&it.id))
         };
@@ -301,41 +301,13 @@ impl Intent {
         })
     }
 
-    /// Whether both intents have the same steps, and agree on whether to reboot.
-    ///
-    /// A rename of data equals a wipe here: earlier releases wipe some data that this one renames, and their applies
-    /// must still be continued. The target of a leadership transfer is ignored, because it may have failed since.
-    pub(crate) fn has_same_steps(&self, other: &Self) -> bool {
-        let essence = |step: &Action| match step.op() {
-            Op::PutAside { at, .. } => Op::Wipe { at: at.clone() }.on(&step.member),
-            Op::MoveLeader { .. } => Op::MoveLeader { to: step.member.clone() }.on(&step.member),
-            _ => step.clone(),
-        };
-
-        self.reboots.0.is_empty() == other.reboots.0.is_empty()
-            && self.steps.iter().map(essence).eq(other.steps.iter().map(essence))
-    }
-
-    /// Whether both intents have the same members, steps and topology.
-    pub(crate) fn is_same_change(&self, other: &Self) -> bool {
-        self.base.members == other.base.members
-            && self.has_same_steps(other)
-            && self.has_same_file(other)
-    }
-
     /// Whether the apply was planned from this topology, with the same secrets.
     pub(crate) fn is_for(&self, topology: &Topology) -> bool {
         self.topology_digest == topology.digest()
-            && self.may_have_secrets(topology.secrets_digest().as_ref())
-    }
-
-    /// Whether both applies were planned from the same topology, with the same secrets.
-    pub(crate) fn has_same_file(&self, other: &Self) -> bool {
-        self.topology_digest == other.topology_digest
-            && self.may_have_secrets(other.secrets_digest.as_ref())
-    }
-
-    fn may_have_secrets(&self, digest: Option<&String>) -> bool {
-        self.secrets_digest.as_ref().zip(digest).is_none_or(|(own, other)| own == other)
+            && self
+                .secrets_digest
+                .clone()
+                .zip(topology.secrets_digest())
+                .is_none_or(|(a, b)| a == b)
     }
 }
