@@ -9,7 +9,7 @@ pub(crate) mod planning;
 pub(crate) mod recovery;
 pub(crate) mod remains;
 pub(crate) mod status;
-mod unfinished;
+pub(crate) mod unfinished;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;

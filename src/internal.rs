@@ -2,7 +2,7 @@
 
 pub use crate::apply::before_first_step::{Notices, client_for};
 pub use crate::apply::cluster_name::ClusterCheck;
-pub use crate::apply::ending::FileRequest;
+pub use crate::apply::ending::{FileRequest, still_needs_replace};
 pub use crate::apply::expected_change_id::check_is_expected;
 pub use crate::apply::live::Access;
 pub use crate::apply::operator::Operator;
@@ -38,6 +38,7 @@ pub use crate::gather::planning::{plan_live, plan_recovery};
 pub use crate::gather::recovery::{FilePlan, plan_recovery_or_rest};
 pub use crate::gather::remains::{DiskReading, survey};
 pub use crate::gather::status::examine;
+pub use crate::gather::unfinished::with_keys;
 pub use crate::live::backend::host_operations::{HostOperations, OnCopy};
 pub use crate::live::backend::{Backend, Clock, Etcd, EtcdCall, JournalLine, Lease};
 pub use crate::live::drivers::Machines;
@@ -94,6 +95,7 @@ pub use crate::model::topology::load::load;
 pub use crate::model::topology::members::{DataPolicy, Host, MemberSpec, SettingsPolicy};
 pub use crate::model::topology::policy::{BackupPolicy, MinCanLose, OnFailedJoin};
 pub use crate::model::topology::schema::file_schema;
+pub use crate::plan::assumed_health::with_voters_down;
 pub use crate::plan::data_owner::{
     InspectedData, check_before_start, check_owner, needs_own_data, old_host,
 };
@@ -118,8 +120,11 @@ pub use crate::plan::reviews::next_change::decide;
 pub use crate::plan::reviews::next_change::own_verdicts;
 pub use crate::plan::reviews::stop::{JobEnd, RolloutAttempt, RolloutStop, fixed_rollouts};
 pub use crate::plan::step_safety::evidence::NamedEvidence;
+pub use crate::plan::step_safety::next_leader::move_leader_first;
 pub use crate::plan::step_safety::{Limits, judge};
 pub use crate::plan::{Plan, Step};
+pub use crate::planner::draft::as_checked;
+pub use crate::planner::host_readiness::delete_or_rename_data::wipes_of_unseen_data;
 pub use crate::planner::host_readiness::verdict::HostCheck;
 pub use crate::planner::make::make;
 pub use crate::planner::order::steps_of_a_change::sequences;

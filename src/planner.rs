@@ -6,7 +6,7 @@ pub(crate) mod advice;
 pub(crate) mod cluster_identity;
 #[warn(clippy::wildcard_enum_match_arm, reason = "a forgotten case can cost a quorum")]
 mod continuation;
-mod draft;
+pub(crate) mod draft;
 pub(crate) mod drift;
 pub(crate) mod host_readiness;
 pub(crate) mod inputs;

@@ -16,7 +16,6 @@ mod aligned;
 mod alternatives;
 mod canaries;
 mod chart;
-mod clients;
 mod diagnostics;
 pub(crate) mod doctor;
 mod effects;

@@ -24,8 +24,12 @@ use crate::model::evidence::v2;
 use crate::plan::job::Job;
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::{Plan, Step};
+use crate::planner::advice::check_hints_of_run;
 use crate::planner::host_readiness::verdict::HostCheck;
 use crate::planner::progress::stale::disks::check_disks;
+use crate::planner::progress::stale::later_apply::apply_since;
+use crate::planner::repairs::revives;
+use crate::planner::saved_plan::check_safe_now;
 
 /// A receiver for the progress lines and warnings of the checks before the first step.
 pub trait Notices: Send {
@@ -91,7 +95,7 @@ pub(super) async fn check_before_first_step(
     hosts: &mut impl HostOperations,
     notices: &mut impl Notices,
 ) -> Result<(ClusterCheck, HostCheck), Vec<Finding>> {
-    let by_todays_rules = plan.check_safe_now()?;
+    let by_todays_rules = check_safe_now(plan)?;
     notices.warn(&by_todays_rules);
     check_is_alone(plan, cluster).await?;
     check_rights(plan, cluster).await?;
@@ -109,7 +113,7 @@ pub(super) async fn check_before_first_step(
         let checked = check_hosts_of_saved(plan, cluster, hosts).await;
 
         let checked = checked.map_err(|mut refusals| {
-            plan.check_advice(&plan.base, &mut refusals);
+            check_hints_of_run(plan, &plan.base, &mut refusals);
             refusals
         })?;
         warnings.clone_from(&checked.findings);
@@ -185,7 +189,7 @@ pub(super) async fn check_disks_and_upload(
     notices.warn(remains.unchecked(&plan.topology, &lost, what).as_slice());
 
     let mut crashing = remains.hosts.crashing.clone();
-    crashing.retain(|name| plan.revives(name));
+    crashing.retain(|name| revives(plan, name));
     let mut disks = remains.disks();
     for name in &crashing {
         // Its log grows whenever it is up, like that of a running member.
@@ -254,7 +258,7 @@ async fn check_hosts_of_saved(
     if checked.is_refused()
         && matches!(plan.purpose(), PlanPurpose::Change | PlanPurpose::Upkeep)
         && let Ok(now) = cluster.look().await
-        && let Some(outdated) = now.apply_since(&plan.base, &plan.plan_id)
+        && let Some(outdated) = apply_since(&now, &plan.base, &plan.plan_id)
     {
         return Err(outdated.into());
     }
@@ -311,7 +315,7 @@ pub(super) async fn judge_starts(
     // If the cluster does not answer, or the plan is stale, the run reports that.
     let Ok(live) = cluster.look().await else { return Ok(Vec::new()) };
     let is_stale = live.cluster_id != plan.base.cluster_id
-        || live.apply_since(&plan.base, &plan.plan_id).is_some();
+        || apply_since(&live, &plan.base, &plan.plan_id).is_some();
     if is_stale {
         return Ok(Vec::new());
     }

@@ -5,6 +5,9 @@ use crate::live::backend::Etcd;
 use crate::live::backend::records::last_apply;
 use crate::plan::Plan;
 use crate::plan::caveats::Caveat;
+use crate::planner::likely_mistakes::cluster_name::check_recorded_name;
+use crate::planner::likely_mistakes::cluster_name::depends_on_name;
+use crate::planner::likely_mistakes::cluster_name::keeps_one_of;
 
 /// Whether it is established that a plan's file is meant for the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,13 +33,13 @@ pub(super) async fn check_saved(
     warn: impl FnOnce(Finding),
 ) -> Result<ClusterCheck, Finding> {
     let planned = ClusterCheck::as_planned(plan);
-    if !plan.depends_on_name() {
+    if !depends_on_name(plan) {
         return Ok(planned);
     }
 
     let record = last_apply::read(cluster, &plan.base).await.known_settings();
     let name = record.as_ref().map(|record| record.cluster_name.as_deref());
-    let now = if matches!(name, Ok(Some(_))) || plan.keeps_one_of(&plan.base) {
+    let now = if matches!(name, Ok(Some(_))) || keeps_one_of(plan, &plan.base) {
         plan.base.clone()
     } else {
         match cluster.look().await {
@@ -46,7 +49,9 @@ pub(super) async fn check_saved(
         }
     };
 
-    let Some(warning) = plan.check_name(&now, name)? else { return Ok(ClusterCheck::Passed) };
+    let Some(warning) = check_recorded_name(plan, &now, name)? else {
+        return Ok(ClusterCheck::Passed);
+    };
     if planned == ClusterCheck::Passed {
         warn(warning);
     }

@@ -20,6 +20,8 @@ use crate::model::evidence::process::{ProcessCounters, ProcessIds};
 use crate::model::record::last_change::RecordedFailure;
 use crate::plan::Plan;
 use crate::plan::job::Job;
+use crate::planner::advice::check_hints_of_run;
+use crate::planner::progress::stale::later_apply::apply_since;
 
 /// The process in which a member has served.
 #[derive(Debug)]
@@ -177,7 +179,7 @@ pub(super) async fn check_at_end(
     // The lock is released by now, so another apply may be restarting members.
     let is_other_apply =
         live.last_apply.as_ref().is_some_and(|last| last.plan_id.as_str() != plan.plan_id);
-    if is_other_apply && live.apply_since(&plan.base, &plan.plan_id).is_some() {
+    if is_other_apply && apply_since(&live, &plan.base, &plan.plan_id).is_some() {
         return Ok(());
     }
 
@@ -222,6 +224,6 @@ pub(super) fn with_remedies(
             .say("undo the change or fix the cause, then restart the member")
             .run(HintSubcommand::Apply.with([HintFlag::restart(member)])),
     );
-    plan.check_advice(live, std::slice::from_mut(&mut failure));
+    check_hints_of_run(plan, live, std::slice::from_mut(&mut failure));
     failure
 }

@@ -398,14 +398,11 @@ async fn record_shortfall(
     written
 }
 
-impl Plan {
-    /// Whether the command that continues after `done` steps still needs `--replace`. Once the old member is removed,
-    /// the flag would name its replacement, unless an intent was recorded.
-    pub fn still_needs_replace(&self, done: usize) -> bool {
-        // Until a corrupt member's alarm is disarmed, the flag identifies where that member was.
-        let needs_flag = |step: &Step| {
-            matches!(step.op(), Op::Remove | Op::Disarm { alarm: AlarmKind::Corrupt })
-        };
-        self.steps.iter().skip(done).any(needs_flag)
-    }
+/// Whether the command that continues after `done` steps still needs `--replace`. Once the old member is removed,
+/// the flag would name its replacement, unless an intent was recorded.
+pub fn still_needs_replace(plan: &Plan, done: usize) -> bool {
+    // Until a corrupt member's alarm is disarmed, the flag identifies where that member was.
+    let needs_flag =
+        |step: &Step| matches!(step.op(), Op::Remove | Op::Disarm { alarm: AlarmKind::Corrupt });
+    plan.steps.iter().skip(done).any(needs_flag)
 }

@@ -26,6 +26,7 @@ use crate::model::cluster::op::{AlarmKind, Op};
 use crate::model::evidence::recording::Recording;
 use crate::plan::step_safety::{NamedEvidence, alarm_is_back, judge};
 use crate::plan::{Plan, Step, assumed_health};
+use crate::planner::procedures::destroy::not_destroyed;
 use crate::planner::progress::done::is_under_way;
 use crate::planner::progress::stale;
 
@@ -369,7 +370,7 @@ impl<'p> Run<'p> {
     /// Returns the result of a run that has no step left. Destroying a cluster fails if a member may still be running.
     fn result(&self, look: &Look) -> Result<Vec<Finding>, Vec<Finding>> {
         let failed = self.failed.keys().filter_map(|id| self.plan.steps.get(id - 1));
-        match self.plan.not_destroyed(failed.map(|step| &step.action.member)) {
+        match not_destroyed(self.plan, failed.map(|step| &step.action.member)) {
             Some(finding) => Err([self.failures(), vec![finding]].concat()),
             None => Ok(self.left_to_do(look)),
         }

@@ -60,6 +60,7 @@ use crate::plan::purpose::PlanPurpose;
 use crate::plan::{Plan, assumed_health};
 use crate::planner::host_readiness::verdict::HostCheck;
 use crate::planner::progress::Progress;
+use crate::planner::repairs::crashing_members;
 
 use abandoned_restore::StoppedMembers;
 use aftermath::Aftermath;
@@ -118,7 +119,7 @@ pub async fn run_session<B: Backend>(
     // The hosts of a saved plan were read again, and a crash loop may have ended since the plan was made.
     let mut crashing = flags.disks.crashing.clone();
     if let Some(sites) = flags.hosts.sites().or(plan.sites()) {
-        crashing.extend(plan.crashing_members(sites));
+        crashing.extend(crashing_members(plan, sites));
     }
 
     let mut session = ApplySession {

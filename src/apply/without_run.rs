@@ -19,13 +19,14 @@ use crate::model::cluster::observation::Observation;
 use crate::model::evidence::hosts::MemberSites;
 use crate::model::evidence::settings_record::SettingsBase;
 use crate::model::record::Record;
+use crate::model::record::earlier_restarts::ProcessComparison;
 use crate::model::record::intent::LAST_APPLY_KEY;
 use crate::model::record::last_change::CiRun;
 use crate::plan::Plan;
 use crate::plan::caveats::Caveat;
 use crate::plan::outline::outline;
 use crate::planner::drift::reverts::cleanup_jobs;
-use crate::planner::progress::done::earlier_restarts::ProcessComparison;
+use crate::planner::likely_mistakes::cluster_name::put_name_into;
 use crate::planner::request::PlanTask;
 
 /// What an apply without steps does only if the operator agrees.
@@ -73,7 +74,7 @@ pub(super) async fn end_without_run(
     }
 
     let mut named = record.settings.clone();
-    plan.record_name(&mut named);
+    put_name_into(plan, &mut named);
     let has_new_name = (is_change || task.is_none())
         && record.unread.is_none()
         && named.cluster_name != record.settings.cluster_name;
@@ -237,7 +238,7 @@ async fn write_unless_stale(
     let Record { mut settings, change, .. } = last_apply::read(cluster, &now).await;
     let recorded = settings.cluster_name.clone();
     plan.update_record(&mut settings);
-    plan.record_name(&mut settings);
+    put_name_into(plan, &mut settings);
     if let Some(name) = recorded.as_deref()
         && recorded != settings.cluster_name
         && Some(name) != old_name

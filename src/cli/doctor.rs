@@ -25,6 +25,7 @@ use crate::diagnosis::{
 };
 use crate::gather::look::{START, explain_silence, look_and_tell};
 use crate::gather::status::assess;
+use crate::gather::unfinished::with_keys;
 use crate::live::etcd::{Cluster, SnapshotPurpose, backup_source, with_needed_role};
 use crate::live::storage::{UnpackedBackup, contents, read_keyspace, unlinked_file};
 use crate::model::cluster::member::Health;
@@ -214,7 +215,7 @@ async fn measure(
             OptionFuture::from(source.map(|it| Box::pin(it.examine(None)))).await.transpose()?;
         let sites = hosts.map_or_default(|it| it.evidence.sites());
         let work =
-            Box::pin(unfinished::work(wanted, Some(&before), sites).with_keys(cluster)).await;
+            Box::pin(with_keys(unfinished::work(wanted, Some(&before), sites), cluster)).await;
         if work.restore_stage().is_none() {
             return Err(other.into());
         }

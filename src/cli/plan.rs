@@ -13,6 +13,7 @@ use crate::cli::planning::refuse_flags_for_one;
 use crate::cli::recordings::Recordings;
 use crate::cli::{Exit, block_on};
 use crate::plan::Plan;
+use crate::planner::draft::with_finding;
 use crate::report;
 
 pub(crate) use file_planner::FilePlanner;
@@ -169,7 +170,7 @@ pub(super) fn with_duplicates(
     let marked =
         files.iter().zip(plans).map(|(file, made)| match (made, duplicates.finding(file)) {
             (made, None) => made,
-            (Ok(plan), Some(finding)) => Ok(plan.with_finding(finding)),
+            (Ok(plan), Some(finding)) => Ok(with_finding(plan, finding)),
             (Err(findings), Some(finding)) => Err([findings, vec![finding]].concat()),
         });
     marked.collect()

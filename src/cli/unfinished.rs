@@ -9,6 +9,7 @@ use crate::cli::file::{self, LoadedTopology};
 use crate::cli::hosts::ExaminedHosts;
 use crate::cli::journals;
 use crate::diagnosis::unfinished::{LocalRun, UnfinishedApply};
+use crate::gather::unfinished::with_keys;
 use crate::live::etcd::Cluster;
 use crate::live::journal;
 use crate::model::cluster::observation::Observation;
@@ -29,7 +30,7 @@ pub(super) async fn in_cluster(
 ) -> UnfinishedApply {
     let work =
         UnfinishedWork { evidence: status.evidence(), ..work(file, Some(&status.live), sites) };
-    with_history(Box::pin(work.with_keys(cluster)).await)
+    with_history(Box::pin(with_keys(work, cluster)).await)
 }
 
 /// Collects the evidence of an unfinished apply from the hosts, when no member answers.

@@ -9,6 +9,7 @@ use crate::model::evidence::recording::Recording;
 use crate::model::topology::{MemberSpec, Topology};
 use crate::plan::Plan;
 use crate::plan::caveats::Caveat;
+use crate::planner::advice::with_hint_for_quorum;
 use crate::planner::request::{ChangeRequest, PlanRequest, PlanTask};
 use crate::planner::situation::Situation;
 
@@ -125,7 +126,7 @@ pub(super) fn hint_for_unread_disks(
 /// Puts a hint before all others.
 pub(super) fn with_first_hint(made: PlanResult, hint: Hint) -> PlanResult {
     match made {
-        Ok(plan) => Ok(plan.with_way_to_quorum(hint)),
+        Ok(plan) => Ok(with_hint_for_quorum(plan, hint)),
         Err(why) => Err(findings_with_first_hint(why, hint)),
     }
 }

@@ -18,6 +18,8 @@ use crate::model::evidence::remains::RecoveryEvidence;
 use crate::model::evidence::unread_keys::UnreadKeys;
 use crate::model::topology::TopologyFile;
 use crate::plan::Plan;
+use crate::planner::advice::mark_recovery_hints_unchecked;
+use crate::planner::draft::with_finding;
 use crate::planner::host_readiness::tls_files;
 use crate::planner::host_readiness::verdict::HostCheck;
 use crate::planner::plan_or_fetch::{
@@ -73,7 +75,7 @@ pub async fn plan_live(
                 return Ok((renewal, planning.last_check));
             }
             let (made, hint) =
-                (made.map(Plan::mark_recovery_hints_unchecked), outage::hint_to_renew(&renewal));
+                (made.map(mark_recovery_hints_unchecked), outage::hint_to_renew(&renewal));
             return Ok((outage::with_first_hint(made, hint)?, check_of_made));
         }
     }
@@ -171,7 +173,7 @@ impl<E: Etcd, H: HostOperations> Gatherer<'_, E, H> {
     async fn with_check(&mut self, plan: Plan) -> Plan {
         let mut findings = self.check_hosts(&plan).await.findings;
         findings.retain(|finding| !finding.is_among(&plan.findings));
-        findings.into_iter().fold(plan, Plan::with_finding)
+        findings.into_iter().fold(plan, with_finding)
     }
 
     async fn fetch(

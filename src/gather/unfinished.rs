@@ -5,23 +5,21 @@ use crate::live::backend::records::last_apply;
 use crate::model::evidence::recording::Evidence;
 use crate::planner::unfinished::UnfinishedWork;
 
-impl UnfinishedWork {
-    /// Adds the intent, the recorded settings and the lock's holder. A cluster without unfinished work is not asked.
-    pub async fn with_keys(mut self, cluster: &impl Etcd) -> Self {
-        let (Some(live), true) = (&self.live, self.exists()) else { return self };
+/// Adds the intent, the recorded settings and the lock's holder. A cluster without unfinished work is not asked.
+pub async fn with_keys(mut work: UnfinishedWork, cluster: &impl Etcd) -> UnfinishedWork {
+    let (Some(live), true) = (&work.live, work.exists()) else { return work };
 
-        let record = last_apply::read(cluster, live).await;
-        let intent = record.intent.clone();
-        self.last_change.clone_from(&record.change);
-        let Evidence { unfinished_starts, settings, originals, cluster_name, .. } =
-            record.into_evidence(live);
-        let rest = self.evidence;
-        self.evidence =
-            Evidence { intent, unfinished_starts, settings, originals, cluster_name, ..rest };
+    let record = last_apply::read(cluster, live).await;
+    let intent = record.intent.clone();
+    work.last_change.clone_from(&record.change);
+    let Evidence { unfinished_starts, settings, originals, cluster_name, .. } =
+        record.into_evidence(live);
+    let rest = work.evidence;
+    work.evidence =
+        Evidence { intent, unfinished_starts, settings, originals, cluster_name, ..rest };
 
-        if live.leader.is_some() {
-            self.lock_holder = cluster.lock_holder().await;
-        }
-        self
+    if live.leader.is_some() {
+        work.lock_holder = cluster.lock_holder().await;
     }
+    work
 }

@@ -2,10 +2,13 @@
 //! knows how that key is stored.
 
 mod continued;
+pub(crate) mod earlier_restarts;
 pub(crate) mod intent;
 pub(crate) mod last_change;
+pub(crate) mod member_list_change;
 pub(crate) mod pending;
 pub(crate) mod reboots;
+pub(crate) mod remaining;
 pub(crate) mod reviewed_scope;
 
 use std::collections::BTreeMap;

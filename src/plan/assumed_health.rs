@@ -214,18 +214,16 @@ pub(crate) fn for_step(
     cluster
 }
 
-impl Recording {
-    /// Returns this recording with all voters dead and no leader. Used once the hosts have shown that no voter runs.
-    #[must_use]
-    pub fn with_voters_down(mut self) -> Self {
-        self.live.leader = None;
-        for member in &mut self.live.members {
-            let is_voter = member.role == Role::Voter;
-            member.health = if is_voter { Health::Dead } else { Health::Unknown };
-            (member.endpoint, member.connected) = (None, false);
-        }
-        self
+/// Returns this recording with all voters dead and no leader. Used once the hosts have shown that no voter runs.
+#[must_use]
+pub fn with_voters_down(mut recording: Recording) -> Recording {
+    recording.live.leader = None;
+    for member in &mut recording.live.members {
+        let is_voter = member.role == Role::Voter;
+        member.health = if is_voter { Health::Dead } else { Health::Unknown };
+        (member.endpoint, member.connected) = (None, false);
     }
+    recording
 }
 
 fn set(live: &mut Observation, ids: &BTreeSet<MemberId>, health: Health) {

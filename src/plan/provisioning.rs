@@ -137,20 +137,18 @@ impl Provision {
     }
 }
 
-impl HostSection {
-    /// Returns the records about TLS files that stay as they are, in one provision for each host. The other records are
-    /// written with their files.
-    pub(crate) fn lone_records(&self) -> Vec<Provision> {
-        let mut by_host = BTreeMap::<_, Provision>::new();
-        for write in
-            self.tls_records.iter().filter(|it| !self.tls.iter().any(|file| it.is_about(file)))
-        {
-            let (member, host) = (write.member.clone(), write.host.clone());
-            let empty = Provision { member, host, ..Provision::default() };
-            by_host.entry(&write.host).or_insert(empty).records.push(write.clone());
-        }
-        by_host.into_values().collect()
+/// Returns the records about TLS files that stay as they are, in one provision for each host. The other records are
+/// written with their files.
+pub(crate) fn lone_records(section: &HostSection) -> Vec<Provision> {
+    let mut by_host = BTreeMap::<_, Provision>::new();
+    for write in
+        section.tls_records.iter().filter(|it| !section.tls.iter().any(|file| it.is_about(file)))
+    {
+        let (member, host) = (write.member.clone(), write.host.clone());
+        let empty = Provision { member, host, ..Provision::default() };
+        by_host.entry(&write.host).or_insert(empty).records.push(write.clone());
     }
+    by_host.into_values().collect()
 }
 
 impl Binaries {

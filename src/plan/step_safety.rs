@@ -17,7 +17,7 @@ mod install_hook;
 mod join_and_promote;
 mod known_bugs;
 mod leader_transfer_rules;
-mod next_leader;
+pub(crate) mod next_leader;
 mod quorum;
 mod quota;
 mod trusted_data;

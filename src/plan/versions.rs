@@ -1,6 +1,7 @@
 //! The versions of etcd that a plan moves between, and that its starts may bring.
 
 use crate::base::version::Version;
+use crate::model::cluster::observation::Disturbance;
 use crate::model::cluster::op::Op;
 use crate::plan::{Plan, Step};
 
@@ -31,5 +32,24 @@ impl Plan {
             _ => base.oldest_version(),
         };
         current.max(self.topology.cluster.version).filter(|_| step.op().starts())
+    }
+
+    /// Returns the target version, if a step restarts a member with an earlier minor version than it runs now.
+    pub(crate) fn downgrade(&self) -> Option<Version> {
+        self.steps.iter().find_map(|step| {
+            let Op::Restart { version, .. } = step.op() else { return None };
+            let runs = self.member(step.member_id?)?.version?;
+            version.filter(|version| version.is_minor_before(runs))
+        })
+    }
+
+    /// Whether a downgrade is enabled when the plan begins, or by one of its steps.
+    pub(crate) fn is_downgrading(&self) -> bool {
+        self.stages.iter().any(|stage| stage.disturbances.contains(&Disturbance::Downgrade))
+    }
+
+    /// Whether a step enables or cancels a downgrade.
+    pub(crate) fn controls_downgrade(&self) -> bool {
+        self.has_step(Op::controls_downgrade)
     }
 }

@@ -18,6 +18,7 @@ use crate::model::topology::{MemberSpec, TopologyFile};
 use crate::plan::Plan;
 use crate::plan::purpose::PlanPurpose;
 use crate::planner::draft::PlanDraft;
+use crate::planner::draft::with_finding;
 use crate::planner::inputs::Planner;
 use crate::planner::make::{make, make_with};
 use crate::planner::repairs;
@@ -51,7 +52,7 @@ pub(crate) fn make_with_advice(
     let recording = &*repairs::with_crash_loops_down(file, recording, request);
     let planner = Planner::new(file, recording, request);
     let plan = with_checked_hints(make_with(planner), planner);
-    plan.checks_that_a_recording_lacks().into_iter().fold(plan, Plan::with_finding)
+    plan.checks_that_a_recording_lacks().into_iter().fold(plan, with_finding)
 }
 
 /// Checks the hints of a plan's refusals, on the evidence that the plan was made from.
@@ -70,57 +71,54 @@ pub(super) fn with_checked_hints(plan: Plan, planner: Planner<'_>) -> Plan {
     draft.seal()
 }
 
-impl Plan {
-    /// Returns this plan with `hint`, which says how to restore the quorum, as the first hint of its most urgent
-    /// finding. On a lost-quorum finding, `hint` replaces the other hints.
-    pub(crate) fn with_way_to_quorum(self, hint: Hint) -> Self {
-        let mut draft = PlanDraft::of(self);
-        let says_so = draft.findings.iter().any(|it| it.is_any_of(Code::NO_QUORUM));
-        if draft.applyable && !says_so {
-            let lost = draft.base_model().lost_quorum();
-            draft.add(lost.map(Finding::into_warning));
-        }
-
-        // A lost quorum is shown first, and then the refusals.
-        let rank = |it: &&mut Finding| (!it.is_any_of(Code::NO_QUORUM), !is_refusal(it));
-        if let Some(first) = draft.findings.iter_mut().min_by_key(rank) {
-            // Its other hints are guesses, and its later details say why those would be refused.
-            if first.is_any_of(Code::NO_QUORUM) {
-                first.help.clear();
-                first.details.truncate(1);
-            }
-            first.help.insert(0, hint);
-        }
-        draft.seal()
+/// Returns this plan with `hint`, which says how to restore the quorum, as the first hint of its most urgent
+/// finding. On a lost-quorum finding, `hint` replaces the other hints.
+pub(crate) fn with_hint_for_quorum(plan: Plan, hint: Hint) -> Plan {
+    let mut draft = PlanDraft::of(plan);
+    let says_so = draft.findings.iter().any(|it| it.is_any_of(Code::NO_QUORUM));
+    if draft.applyable && !says_so {
+        let lost = draft.base_model().lost_quorum();
+        draft.add(lost.map(Finding::into_warning));
     }
 
-    /// Marks all advice to recover as unchecked. Members with expired certificates still run, so `recover` may refuse.
-    pub(crate) fn mark_recovery_hints_unchecked(self) -> Self {
-        let mut draft = PlanDraft::of(self);
-        let hints = draft.findings.iter_mut().flat_map(|finding| &mut finding.help);
-        for hint in hints.filter(|hint| hint.recovers()) {
-            *hint = hint.clone().unchecked();
+    // A lost quorum is shown first, and then the refusals.
+    let rank = |it: &&mut Finding| (!it.is_any_of(Code::NO_QUORUM), !is_refusal(it));
+    if let Some(first) = draft.findings.iter_mut().min_by_key(rank) {
+        // Its other hints are guesses, and its later details say why those would be refused.
+        if first.is_any_of(Code::NO_QUORUM) {
+            first.help.clear();
+            first.details.truncate(1);
         }
-        draft.seal()
+        first.help.insert(0, hint);
+    }
+    draft.seal()
+}
+
+/// Marks all advice to recover as unchecked. Members with expired certificates still run, so `recover` may refuse.
+pub(crate) fn mark_recovery_hints_unchecked(plan: Plan) -> Plan {
+    let mut draft = PlanDraft::of(plan);
+    let hints = draft.findings.iter_mut().flat_map(|finding| &mut finding.help);
+    for hint in hints.filter(|hint| hint.recovers()) {
+        *hint = hint.clone().unchecked();
+    }
+    draft.seal()
+}
+
+/// Checks the hints of the errors that occurred while this plan was applied to the `live` cluster.
+pub(crate) fn check_hints_of_run(plan: &Plan, live: &Observation, findings: &mut [Finding]) {
+    // These plans create or end a cluster, so hints cannot be planned against `live`.
+    if plan.new_cluster().is_some() || plan.purpose() == PlanPurpose::Destroy {
+        return;
     }
 
-    /// Checks the hints of the errors that occurred while this plan was applied to the `live` cluster.
-    pub(crate) fn check_advice(&self, live: &Observation, findings: &mut [Finding]) {
-        // These plans create or end a cluster, so hints cannot be planned against `live`.
-        if self.new_cluster().is_some() || self.purpose() == PlanPurpose::Destroy {
-            return;
-        }
-
-        let file = TopologyFile::from(self.topology.clone());
-        let request =
-            PlanRequest { allow_outage: self.limits.allow_outage, ..PlanRequest::default() };
-        let mut evidence = Evidence::default().without_record();
-        // This plan has passed the check of the cluster's name.
-        evidence.cluster_name = Some(file.cluster.name.clone());
-        let recording = &Recording { live: live.clone(), evidence };
-        HintChecker { file: &file, recording, request: &request, is_refused: true }
-            .check(findings, is_refusal);
-    }
+    let file = TopologyFile::from(plan.topology.clone());
+    let request = PlanRequest { allow_outage: plan.limits.allow_outage, ..PlanRequest::default() };
+    let mut evidence = Evidence::default().without_record();
+    // This plan has passed the check of the cluster's name.
+    evidence.cluster_name = Some(file.cluster.name.clone());
+    let recording = &Recording { live: live.clone(), evidence };
+    HintChecker { file: &file, recording, request: &request, is_refused: true }
+        .check(findings, is_refusal);
 }
 
 impl HintChecker<'_> {

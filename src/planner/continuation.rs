@@ -21,7 +21,7 @@ use crate::plan::diff::pair::kept;
 use crate::planner::draft::PlanDraft;
 use crate::planner::inputs::Planner;
 use crate::planner::open_change::OpenChange;
-use crate::planner::progress::done::earlier_restarts::ProcessComparison;
+use crate::planner::progress::done::compare_processes;
 use crate::planner::progress::still_pending::{behind_alarm, still_pending};
 use crate::planner::situation::Situation;
 
@@ -36,7 +36,7 @@ pub(super) fn open_change(planner: Planner<'_>) -> OpenChange {
     if let Some(intent) = &evidence.intent {
         // Hosts that were read only for the checks of `apply` do not count, so that `plan` shows the same steps.
         let hosts = evidence.hosts.as_ref().filter(|_| request.drift.reads_hosts());
-        let seen = ProcessComparison::with_hosts(intent, file, live, evidence, hosts);
+        let seen = compare_processes::with_hosts(intent, file, live, evidence, hosts);
         let remaining = intent.remaining(live, &seen);
         open.has_steps_left = !remaining.is_empty();
         let is_backup = |op: &Op| matches!(op, Op::Backup { .. });

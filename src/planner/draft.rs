@@ -191,29 +191,27 @@ impl PlanDraft {
     }
 }
 
-impl Plan {
-    /// Returns this plan with one more finding and a new id. Used for findings that are known only once all clusters
-    /// are planned.
-    pub(crate) fn with_finding(self, finding: Finding) -> Self {
-        let mut draft = PlanDraft(self);
-        draft.add([finding]);
-        draft.seal()
-    }
+/// Returns this plan with one more finding and a new id. Used for findings that are known only once all clusters
+/// are planned.
+pub(crate) fn with_finding(plan: Plan, finding: Finding) -> Plan {
+    let mut draft = PlanDraft(plan);
+    draft.add([finding]);
+    draft.seal()
+}
 
-    /// Returns the plan as `apply` shows it: with the same id, but with the warnings and host facts found since
-    /// planning. A new warning about lost writes, or about the same unchecked host, replaces the saved one.
-    #[must_use]
-    pub fn as_checked(&self, warnings: Vec<Finding>, hosts: Option<HostSection>) -> Self {
-        let hosts = self.hosts.clone().or(hosts);
-        let mut shown = Self { hosts, is_checked_by_apply: true, ..self.clone() };
-        let is_loss = |finding: &Finding| finding.is_any_of(Code::BACK_TO_BACKUP);
-        if warnings.iter().any(is_loss) {
-            shown.findings.retain(|finding| !is_loss(finding));
-        }
-        shown.findings.retain(|it| !(it.is(Code::HostNotChecked) && it.is_among(&warnings)));
-        shown.findings.extend(warnings);
-        shown
+/// Returns the plan as `apply` shows it: with the same id, but with the warnings and host facts found since
+/// planning. A new warning about lost writes, or about the same unchecked host, replaces the saved one.
+#[must_use]
+pub fn as_checked(plan: &Plan, warnings: Vec<Finding>, hosts: Option<HostSection>) -> Plan {
+    let hosts = plan.hosts.clone().or(hosts);
+    let mut shown = Plan { hosts, is_checked_by_apply: true, ..plan.clone() };
+    let is_loss = |finding: &Finding| finding.is_any_of(Code::BACK_TO_BACKUP);
+    if warnings.iter().any(is_loss) {
+        shown.findings.retain(|finding| !is_loss(finding));
     }
+    shown.findings.retain(|it| !(it.is(Code::HostNotChecked) && it.is_among(&warnings)));
+    shown.findings.extend(warnings);
+    shown
 }
 
 impl Deref for PlanDraft {

@@ -14,9 +14,11 @@ use crate::model::evidence::recording::Recording;
 use crate::model::topology::TopologyFile;
 use crate::plan::Plan;
 use crate::plan::diff::ChangeKind;
+use crate::planner::host_readiness::delete_or_rename_data::needs_check_to_keep_data;
 use crate::planner::host_readiness::verdict::HostCheck;
 use crate::planner::inputs::Planner;
 use crate::planner::make::{Candidate, first_accepted};
+use crate::planner::procedures::reboots::left_to_check;
 use crate::planner::request::{ChangeRequest, PlanRequest};
 use crate::planner::situation::Situation;
 use crate::planner::{advice, repairs};
@@ -173,7 +175,7 @@ impl<'a> Decision<'a> {
             }
             Situation::Recovery { .. } => plan.applyable && plan.needs_run(),
             _ => {
-                (self.flags.is_for_apply || self.reads_hosts() || plan.needs_check_to_keep_data())
+                (self.flags.is_for_apply || self.reads_hosts() || needs_check_to_keep_data(plan))
                     && plan.applyable
                     && (plan.needs_run() || self.lacks_probes())
             }
@@ -182,7 +184,7 @@ impl<'a> Decision<'a> {
             return Ok(());
         }
 
-        let left = plan.left_to_check(recording).into();
+        let left = left_to_check(plan, recording).into();
         self.require(match candidate {
             Candidate::Repairs => MissingEvidence::RepairCheck(left),
             Candidate::RestOfChange | Candidate::Whole | Candidate::WithoutDrift => {

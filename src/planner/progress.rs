@@ -4,14 +4,12 @@
 //! |---|---|
 //! | Is a step done? | `done.rs` |
 //! | Is the plan stale? | `stale/` |
-//! | At which step does a run continue? | `resume_at_step.rs` |
-//! | What has an unfinished apply left to do? | `remaining.rs`, and as facts for the planner, `still_pending.rs` |
+//! | At which step does a run continue? | `plan/resume_at_step.rs` |
+//! | What has an unfinished apply left to do? | `model/record/remaining.rs`, and as facts for the planner, `still_pending.rs` |
 //! | Where is a member whose move was interrupted? | `interrupted_move.rs` |
 
 pub(crate) mod done;
 pub(crate) mod interrupted_move;
-pub(crate) mod remaining;
-mod resume_at_step;
 pub(crate) mod stale;
 pub(super) mod still_pending;
 
@@ -89,7 +87,7 @@ impl<'p> Progress<'p> {
     ) -> Result<ClusterModel, Vec<Finding>> {
         let silence = match answer {
             Ok(observation) => {
-                self.last_observation = self.plan.with_unlisted(observation);
+                self.last_observation = with_unlisted(self.plan, observation);
                 None
             }
             Err(silence) => {
@@ -107,7 +105,7 @@ impl<'p> Progress<'p> {
         stale::settings::check_quotas(self.plan, &self.last_observation)?;
 
         let cluster = self.cluster();
-        let expected = cluster.voters().filter(|(name, _)| !self.plan.does_without(name));
+        let expected = cluster.voters().filter(|(name, _)| !does_without(self.plan, name));
         let running = expected.filter(|(_, voter)| voter.health.may_run()).count();
         // A plan that ends a cluster stops the members regardless of their state, and an earlier run may already have stopped them.
         let could_answer = Standing { healthy: running, ..cluster.standing() }.has_quorum()
@@ -144,46 +142,43 @@ impl<'p> Progress<'p> {
     }
 }
 
-impl Plan {
-    /// Whether the run should not count on this member for a quorum, because its health was unknown when a recovery
-    /// that only starts and stops members was planned.
-    ///
-    /// Counting on it would stall the run: the first started member does not answer until the next has started.
-    fn does_without(&self, name: &Name) -> bool {
-        let only_starts =
-            self.steps.iter().all(|step| matches!(step.op(), Op::Start { .. } | Op::Stop { .. }));
-        let planned = self.stages.first().and_then(|base| base.members.get(name));
-        self.is_recovery()
-            && only_starts
-            && planned.is_some_and(|member| member.health == Health::Unknown)
-    }
+/// Whether the run should not count on this member for a quorum, because its health was unknown when a recovery
+/// that only starts and stops members was planned.
+///
+/// Counting on it would stall the run: the first started member does not answer until the next has started.
+fn does_without(plan: &Plan, name: &Name) -> bool {
+    let only_starts =
+        plan.steps.iter().all(|step| matches!(step.op(), Op::Start { .. } | Op::Stop { .. }));
+    let planned = plan.stages.first().and_then(|base| base.members.get(name));
+    plan.is_recovery()
+        && only_starts
+        && planned.is_some_and(|member| member.health == Health::Unknown)
+}
 
-    /// Adds the members that the plan knows only from disks to an observation of the cluster that a restore replaces.
-    ///
-    /// A survivor lists neither a former member whose data still exists, nor a member whose addition it has missed.
-    fn with_unlisted(&self, mut observation: Observation) -> Observation {
-        let is_replaced = self.is_recovery()
-            && observation.cluster_id == self.base.cluster_id
-            && self.goal().id != observation.cluster_id
-            && !self.has_dropped_others(observation.members.iter().map(|member| member.id));
-        let is_former = |member: &LiveMember| self.is_former(member) || self.is_former_seed(member);
-        let is_lacking = |member: &&LiveMember| {
-            is_replaced
-                && observation.member(member.id).is_none()
-                && (observation.leader.is_none() || is_former(member))
-        };
+/// Adds the members that the plan knows only from disks to an observation of the cluster that a restore replaces.
+///
+/// A survivor lists neither a former member whose data still exists, nor a member whose addition it has missed.
+fn with_unlisted(plan: &Plan, mut observation: Observation) -> Observation {
+    let is_replaced = plan.is_recovery()
+        && observation.cluster_id == plan.base.cluster_id
+        && plan.goal().id != observation.cluster_id
+        && !plan.has_dropped_others(observation.members.iter().map(|member| member.id));
+    let is_former = |member: &LiveMember| plan.is_former(member) || is_former_seed(plan, member);
+    let is_lacking = |member: &&LiveMember| {
+        is_replaced
+            && observation.member(member.id).is_none()
+            && (observation.leader.is_none() || is_former(member))
+    };
 
-        let lacking: Vec<_> = self.base.members.iter().filter(is_lacking).cloned().collect();
-        observation.members.extend(lacking);
-        observation
-    }
+    let lacking: Vec<_> = plan.base.members.iter().filter(is_lacking).cloned().collect();
+    observation.members.extend(lacking);
+    observation
+}
 
-    /// Whether a restore begins the new cluster on the host of this former member. The plan lists such a member as a
-    /// nameless learner.
-    fn is_former_seed(&self, member: &LiveMember) -> bool {
-        let is_seed = |change: &Change| {
-            change.kind == ChangeKind::Restart && change.member_id == Some(member.id)
-        };
-        member.role == Role::Learner && member.name.is_none() && self.changes.iter().any(is_seed)
-    }
+/// Whether a restore begins the new cluster on the host of this former member. The plan lists such a member as a
+/// nameless learner.
+fn is_former_seed(plan: &Plan, member: &LiveMember) -> bool {
+    let is_seed =
+        |change: &Change| change.kind == ChangeKind::Restart && change.member_id == Some(member.id);
+    member.role == Role::Learner && member.name.is_none() && plan.changes.iter().any(is_seed)
 }

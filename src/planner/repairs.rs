@@ -225,31 +225,29 @@ fn hint_for_dead_members(
     Some(help.run(command))
 }
 
-impl Plan {
-    /// The members that a change counts as dead, and that still crash according to these `sites`.
-    pub(crate) fn crashing_members(&self, sites: &MemberSites) -> BTreeSet<Name> {
-        let mut crashing = BTreeSet::new();
-        if self.purpose() != PlanPurpose::Change || self.reboots_hosts() {
-            return crashing;
-        }
-
-        for change in &self.changes {
-            if matches!(change.kind, ChangeKind::Keep | ChangeKind::Restart)
-                && let Some(member) = self.live(change).filter(|it| it.health == Health::Dead)
-                && sites.facts_of_member(member.id).is_some_and(HostFacts::may_crash_again)
-            {
-                crashing.insert(change.member.clone());
-            }
-        }
-        crashing
+/// The members that a change counts as dead, and that still crash according to these `sites`.
+pub(crate) fn crashing_members(plan: &Plan, sites: &MemberSites) -> BTreeSet<Name> {
+    let mut crashing = BTreeSet::new();
+    if plan.purpose() != PlanPurpose::Change || plan.reboots_hosts() {
+        return crashing;
     }
 
-    /// Whether the plan only starts or restarts members, and `name` is one of them and was down at planning time.
-    pub(crate) fn revives(&self, name: &Name) -> bool {
-        let is_down = |id: MemberId| self.base.member(id).is_some_and(|it| !it.health.may_run());
-        self.steps.iter().all(|step| matches!(step.op(), Op::Start { .. } | Op::Restart { .. }))
-            && self.steps_of(name).any(|step| step.member_id.is_some_and(is_down))
+    for change in &plan.changes {
+        if matches!(change.kind, ChangeKind::Keep | ChangeKind::Restart)
+            && let Some(member) = plan.live(change).filter(|it| it.health == Health::Dead)
+            && sites.facts_of_member(member.id).is_some_and(HostFacts::may_crash_again)
+        {
+            crashing.insert(change.member.clone());
+        }
     }
+    crashing
+}
+
+/// Whether the plan only starts or restarts members, and `name` is one of them and was down at planning time.
+pub(crate) fn revives(plan: &Plan, name: &Name) -> bool {
+    let is_down = |id: MemberId| plan.base.member(id).is_some_and(|it| !it.health.may_run());
+    plan.steps.iter().all(|step| matches!(step.op(), Op::Start { .. } | Op::Restart { .. }))
+        && plan.steps_of(name).any(|step| step.member_id.is_some_and(is_down))
 }
 
 /// Whether an unfinished change has started a member with a file other than this one.

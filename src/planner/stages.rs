@@ -18,15 +18,20 @@ use crate::plan::{Plan, host_names};
 use crate::planner::draft::{PlanDraft, ProposedSteps};
 use crate::planner::drift::on_hosts::HostComparison;
 use crate::planner::drift::{consent, recorded, reverts, unrecorded};
+use crate::planner::host_readiness::delete_or_rename_data::refusals_of_wipes;
 use crate::planner::host_readiness::departed_keys;
 use crate::planner::host_readiness::preflight::{self, PreflightResult};
 use crate::planner::host_readiness::{kubespray, tls_files};
 use crate::planner::inputs::{PlanScope, Planner};
+use crate::planner::likely_mistakes::cluster_name::rename_warning;
+use crate::planner::likely_mistakes::cluster_name::require_same_name;
+use crate::planner::likely_mistakes::unasked_upgrade::check_promotions;
 use crate::planner::likely_mistakes::{
     abandoned_change, misspelled_settings, one_way_upgrade, upgrade, weaker_tls,
 };
 use crate::planner::open_change::OpenChange;
 use crate::planner::procedures::change::{self, ImplicitRestarts, corruption};
+use crate::planner::procedures::reboots::left_to_check;
 use crate::planner::procedures::recovery::{self, RecoveryMethod, stopped_members};
 use crate::planner::procedures::{
     api_servers, bootstrap, defragment_and_compact, destroy, divergence, failed_joins,
@@ -101,7 +106,7 @@ impl Planner<'_> {
             }
             // In these two, the disks say which cluster is meant.
             Situation::Destroy => {
-                draft.require_same_name(recorded_name)?;
+                require_same_name(&draft, recorded_name)?;
                 destroy::propose(draft, &evidence.remains.survey.disks)?
             }
             Situation::Recovery { in_place } => {
@@ -241,7 +246,7 @@ impl Planner<'_> {
 
         let is_change = situation.change().is_some();
         if is_change && !draft.is_refused() && !draft.is_recovery() {
-            draft.add(draft.rename_warning(recording.evidence.cluster_name.as_deref()));
+            draft.add(rename_warning(&draft, recording.evidence.cluster_name.as_deref()));
         }
         // A change is refused for the unread keys, or has warned that it cannot compare the settings.
         let unread = recording.evidence.unread_keys.as_ref();
@@ -286,13 +291,13 @@ impl Planner<'_> {
         let hosts = recording.evidence.hosts.clone();
         let review = hosts
             .as_ref()
-            .map(|hosts| preflight::review(&draft.left_to_check(recording), hosts, None));
+            .map(|hosts| preflight::review(&left_to_check(&draft, recording), hosts, None));
         let mut for_rules = recording.clone();
         for_rules.evidence.quotas_on_hosts.extend(review.iter().flat_map(|it| it.quotas.clone()));
         draft.add(draft.judge_remaining_steps(&for_rules));
 
-        draft.add(draft.refusals_of_wipes());
-        draft.add(draft.check_promotions());
+        draft.add(refusals_of_wipes(&draft));
+        draft.add(check_promotions(&draft));
         draft.add(misspelled_settings::refusals(draft, &recording.evidence));
         draft.add(upgrade::findings(draft, &recording.evidence));
         draft.add(one_way_upgrade::refusal(draft, self.file, recording));

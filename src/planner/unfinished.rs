@@ -4,13 +4,11 @@
 //!
 //! | work | evidence | decided in |
 //! |---|---|---|
-//! | a change or upkeep | the intent in the cluster | `remaining.rs`, `change.rs`, `back_out.rs` |
-//! | the member list that it leads to | the intent | `members.rs` |
+//! | a change or upkeep | the intent in the cluster | `change.rs`, `back_out.rs` |
 //! | a restore, until its cluster starts | renamed and restored data, stopped API servers | `restore.rs` |
 
 mod back_out;
 mod change;
-pub(crate) mod members;
 mod restore;
 
 use crate::base::finding::Finding;
@@ -18,13 +16,14 @@ use crate::model::cluster::member::Health;
 use crate::model::cluster::observation::{Disturbance, LastApply, LiveMember, Observation};
 use crate::model::evidence::hosts::{DataState, HostFacts, MemberSites};
 use crate::model::evidence::recording::Evidence;
+use crate::model::record::earlier_restarts::ProcessComparison;
 use crate::model::record::intent::Intent;
 use crate::model::record::last_change::LastChange;
+use crate::model::record::member_list_change::MemberListChange;
+use crate::model::record::remaining::RecordedStep;
 use crate::model::topology::TopologyFile;
-use crate::planner::progress::done::earlier_restarts::ProcessComparison;
-use crate::planner::progress::remaining::RecordedStep;
+use crate::planner::progress::done::compare_processes;
 
-use members::MemberListChange;
 pub(crate) use restore::RestoreStage;
 
 /// The evidence of an unfinished apply in the cluster and on the hosts. It may show that there is none.
@@ -201,7 +200,7 @@ impl UnfinishedWork {
     fn compare_processes(&self, intent: &Intent, live: &Observation) -> ProcessComparison {
         let Some(file) = &self.file else { return ProcessComparison::default() };
         let hosts = compares_hosts(file).then_some(&self.sites);
-        ProcessComparison::with_hosts(intent, file, live, &self.evidence, hosts)
+        compare_processes::with_hosts(intent, file, live, &self.evidence, hosts)
     }
 
     /// Whether only its host can show that a member's restart is done, and the hosts were not read.

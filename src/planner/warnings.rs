@@ -14,6 +14,7 @@ use crate::model::topology::DataPolicy;
 use crate::plan::diff::{Change, ChangeKind};
 use crate::plan::step_safety::{known_bugs_of_target, troubles, unfinished_apply};
 use crate::plan::{Plan, Step, listening, quotas};
+use crate::planner::host_readiness::delete_or_rename_data::warnings_of_wipes;
 use crate::planner::likely_mistakes::invalid_settings;
 use crate::planner::procedures::change::downgrade::{is_cancelled_by_file, members_first};
 
@@ -54,7 +55,7 @@ fn of_cluster(plan: &Plan, hosts: Option<&MemberSites>) -> Vec<Finding> {
         );
     }
     warnings.extend(plan.changes.iter().filter_map(|change| no_certificate(plan, change)));
-    warnings.extend(plan.warnings_of_wipes());
+    warnings.extend(warnings_of_wipes(plan));
 
     let mut lasting = plan.base.clone();
     for step in &plan.steps {

@@ -20,8 +20,8 @@ use crate::model::cluster::action::Action;
 use crate::model::cluster::member::MemberId;
 use crate::model::cluster::observation::{LiveMember, Observation};
 use crate::model::cluster::op::Op;
+use crate::model::record::earlier_restarts::ProcessComparison;
 use crate::model::record::intent::{FileUndo, Intent, SettingsUndo};
-use crate::planner::progress::done::earlier_restarts::ProcessComparison;
 
 use file_edit::NAME_OLD_VALUES;
 use reach::{ChangeExtent, ChangeReach};
@@ -71,109 +71,105 @@ pub(crate) enum UndoTask {
     UndoEarlierChange,
 }
 
-impl Intent {
-    /// Returns how to undo this change, or an error that says why no apply can undo it.
-    pub(crate) fn way_back(&self, now: StoppedChange<'_>) -> Result<WayBack, &'static str> {
-        let StoppedChange { live, reach, has_quorum, .. } = now;
-        if self.base.members.iter().any(|old| live.member(old.id).is_none()) {
-            return Err(MEMBER_IS_REMOVED);
-        }
-        if self.may_have_moved_data(now) {
-            return Err(DATA_MAY_HAVE_MOVED);
-        }
-
-        let undo = self.file_undo();
-        let mut way = WayBack { tasks: edits(undo), flags: Vec::new() };
-        if let Some((old, new)) = self.version_change() {
-            way.tasks.push(UndoTask::SetVersion(old));
-            if !now.has_install_hook && !undo.writes_image {
-                way.tasks.push(UndoTask::Reinstall { old, new });
-            }
-
-            let is_cluster_upgraded = old.minor < new.minor
-                && reach.members.iter().all(|it| it.extent == ChangeExtent::Changed && !it.is_down);
-            if is_cluster_upgraded && old.minor < 5 {
-                return Err(NO_DOWNGRADE_TO_3_4);
-            }
-            way.flags.extend(is_cluster_upgraded.then_some(HintFlag::Downgrade));
-        }
-
-        let mut effects = self.scopes.iter().flat_map(|scope| &scope.effects);
-        if way.tasks.is_empty() && effects.any(|effect| TlsWrite::is_effect(effect)) {
-            way.tasks.push(UndoTask::RevertFile);
-        }
-
-        // In these cases, no plan sees that a running member has the change.
-        let restarts_running = way.tasks.is_empty() || undo.settings == SettingsUndo::NameOldValues;
-        if way.tasks.is_empty() {
-            way.tasks.push(UndoTask::UndoOnHosts);
-        }
-        let edited: Vec<_> = live
-            .members
-            .iter()
-            .filter(|it| self.may_have_manual_edit(it))
-            .map(|it| it.id)
-            .collect();
-        if !edited.is_empty() {
-            way.tasks.push(UndoTask::UndoManualEdits);
-        }
-        if reach.members.iter().any(|it| it.extent == ChangeExtent::Earlier) {
-            way.tasks.push(UndoTask::UndoEarlierChange);
-        }
-
-        if has_quorum {
-            way.flags.extend(self.restart_flag(reach, restarts_running, &edited));
-            way.flags.extend(self.has_outage().then_some(HintFlag::AllowOutage));
-        } else {
-            way.flags.push(HintFlag::RESTART_ALL);
-        }
-        Ok(way)
+/// Returns how to undo this change, or an error that says why no apply can undo it.
+pub(crate) fn way_back_from(
+    intent: &Intent,
+    now: StoppedChange<'_>,
+) -> Result<WayBack, &'static str> {
+    let StoppedChange { live, reach, has_quorum, .. } = now;
+    if intent.base.members.iter().any(|old| live.member(old.id).is_none()) {
+        return Err(MEMBER_IS_REMOVED);
+    }
+    if may_have_moved_data(intent, now) {
+        return Err(DATA_MAY_HAVE_MOVED);
     }
 
-    /// Whether someone has restarted a member that was to get new settings, perhaps to finish the change by hand.
-    fn may_have_manual_edit(&self, member: &LiveMember) -> bool {
-        self.with_new_settings.contains(&member.id) && self.was_restarted_otherwise(member)
+    let undo = intent.file_undo();
+    let mut way = WayBack { tasks: edits(undo), flags: Vec::new() };
+    if let Some((old, new)) = version_change(intent) {
+        way.tasks.push(UndoTask::SetVersion(old));
+        if !now.has_install_hook && !undo.writes_image {
+            way.tasks.push(UndoTask::Reinstall { old, new });
+        }
+
+        let is_cluster_upgraded = old.minor < new.minor
+            && reach.members.iter().all(|it| it.extent == ChangeExtent::Changed && !it.is_down);
+        if is_cluster_upgraded && old.minor < 5 {
+            return Err(NO_DOWNGRADE_TO_3_4);
+        }
+        way.flags.extend(is_cluster_upgraded.then_some(HintFlag::Downgrade));
     }
 
-    /// Whether the plan has a step without a quorum.
-    fn has_outage(&self) -> bool {
-        self.scopes.last().is_some_and(|scope| scope.min_can_lose < 0)
+    let mut effects = intent.scopes.iter().flat_map(|scope| &scope.effects);
+    if way.tasks.is_empty() && effects.any(|effect| TlsWrite::is_effect(effect)) {
+        way.tasks.push(UndoTask::RevertFile);
     }
 
-    fn may_have_moved_data(&self, now: StoppedChange<'_>) -> bool {
-        let is_move = |op: &&Op| op.moves_data();
-        let all = self.steps.iter().map(Action::op).filter(is_move).count();
-        let remaining = self.remaining(now.live, &ProcessComparison::default());
-        let left = remaining.iter().map(|step| step.action.op()).filter(is_move).count();
-        all > 0 && (left < all || now.has_copied_data || !now.has_quorum)
+    // In these cases, no plan sees that a running member has the change.
+    let restarts_running = way.tasks.is_empty() || undo.settings == SettingsUndo::NameOldValues;
+    if way.tasks.is_empty() {
+        way.tasks.push(UndoTask::UndoOnHosts);
+    }
+    let edited: Vec<_> =
+        live.members.iter().filter(|it| may_have_manual_edit(intent, it)).map(|it| it.id).collect();
+    if !edited.is_empty() {
+        way.tasks.push(UndoTask::UndoManualEdits);
+    }
+    if reach.members.iter().any(|it| it.extent == ChangeExtent::Earlier) {
+        way.tasks.push(UndoTask::UndoEarlierChange);
     }
 
-    /// Returns the old and the new etcd version, if a step changes a member's version.
-    fn version_change(&self) -> Option<(Version, Version)> {
-        self.steps.iter().find_map(|step| {
-            let new = step.op().started_version(None)?;
-            let old = self.old_member(&step.member)?.version?;
-            (old != new).then_some((old, new))
-        })
+    if has_quorum {
+        way.flags.extend(restart_flag(intent, reach, restarts_running, &edited));
+        way.flags.extend(has_outage(intent).then_some(HintFlag::AllowOutage));
+    } else {
+        way.flags.push(HintFlag::RESTART_ALL);
     }
+    Ok(way)
+}
 
-    /// Builds `--restart` for the members that the change has left down, or for all that it has touched. The
-    /// members that may be `edited` by hand are always among them.
-    fn restart_flag(
-        &self,
-        reach: &ChangeReach,
-        restarts_running: bool,
-        edited: &[MemberId],
-    ) -> Option<HintFlag> {
-        let is_touched = |extent| matches!(extent, ChangeExtent::Changed | ChangeExtent::Begun);
-        let chosen = reach.members.iter().filter(|it| {
-            it.is_down || edited.contains(&it.id) || (restarts_running && is_touched(it.extent))
-        });
-        // A member that has only just joined is removed again. The reverted file has the names from before a rename.
-        let names: Vec<_> =
-            chosen.filter_map(|it| self.base.member(it.id)?.name.as_ref()).collect();
-        (!names.is_empty()).then(|| HintFlag::Restart(HintMembers::named(names)))
-    }
+/// Whether someone has restarted a member that was to get new settings, perhaps to finish the change by hand.
+fn may_have_manual_edit(intent: &Intent, member: &LiveMember) -> bool {
+    intent.with_new_settings.contains(&member.id) && intent.was_restarted_otherwise(member)
+}
+
+/// Whether the plan has a step without a quorum.
+fn has_outage(intent: &Intent) -> bool {
+    intent.scopes.last().is_some_and(|scope| scope.min_can_lose < 0)
+}
+
+fn may_have_moved_data(intent: &Intent, now: StoppedChange<'_>) -> bool {
+    let is_move = |op: &&Op| op.moves_data();
+    let all = intent.steps.iter().map(Action::op).filter(is_move).count();
+    let remaining = intent.remaining(now.live, &ProcessComparison::default());
+    let left = remaining.iter().map(|step| step.action.op()).filter(is_move).count();
+    all > 0 && (left < all || now.has_copied_data || !now.has_quorum)
+}
+
+/// Returns the old and the new etcd version, if a step changes a member's version.
+fn version_change(intent: &Intent) -> Option<(Version, Version)> {
+    intent.steps.iter().find_map(|step| {
+        let new = step.op().started_version(None)?;
+        let old = intent.old_member(&step.member)?.version?;
+        (old != new).then_some((old, new))
+    })
+}
+
+/// Builds `--restart` for the members that the change has left down, or for all that it has touched. The
+/// members that may be `edited` by hand are always among them.
+fn restart_flag(
+    intent: &Intent,
+    reach: &ChangeReach,
+    restarts_running: bool,
+    edited: &[MemberId],
+) -> Option<HintFlag> {
+    let is_touched = |extent| matches!(extent, ChangeExtent::Changed | ChangeExtent::Begun);
+    let chosen = reach.members.iter().filter(|it| {
+        it.is_down || edited.contains(&it.id) || (restarts_running && is_touched(it.extent))
+    });
+    // A member that has only just joined is removed again. The reverted file has the names from before a rename.
+    let names: Vec<_> = chosen.filter_map(|it| intent.base.member(it.id)?.name.as_ref()).collect();
+    (!names.is_empty()).then(|| HintFlag::Restart(HintMembers::named(names)))
 }
 
 /// Returns the edits of the file that undo a change of members and settings.

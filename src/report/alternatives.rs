@@ -8,6 +8,8 @@ use crate::model::cluster::op::Op;
 use crate::plan::Plan;
 use crate::plan::Step;
 use crate::plan::purpose::PlanPurpose;
+use crate::planner::host_readiness::delete_or_rename_data::relocated_by;
+use crate::planner::host_readiness::delete_or_rename_data::renames_unseen_data_of;
 use crate::report::Depth;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,8 +29,8 @@ pub(super) enum StepFallback {
 pub(super) fn of_step(plan: &Plan, step: &Step) -> Option<StepFallback> {
     match step.op() {
         Op::MoveData { .. } => Some(StepFallback::UndoMove),
-        Op::Wipe { .. } if plan.relocated_by(step).is_some() => None,
-        Op::Wipe { .. } if plan.renames_unseen_data_of(step.member_id?) => {
+        Op::Wipe { .. } if relocated_by(plan, step).is_some() => None,
+        Op::Wipe { .. } if renames_unseen_data_of(plan, step.member_id?) => {
             Some(StepFallback::RenameUnseenData)
         }
         Op::Wipe { .. } => {

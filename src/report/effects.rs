@@ -9,6 +9,7 @@ use crate::model::topology::{DriverKind, Hook};
 use crate::plan::preparation::Preparation;
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::{Plan, Step};
+use crate::planner::host_readiness::delete_or_rename_data::relocated_by;
 use crate::report::footnotes::Footnote;
 use crate::report::{Depth, ReportAudience, alternatives, canaries, code, host_effects, settings};
 
@@ -226,7 +227,7 @@ impl<'p> SideEffectWriter<'p> {
                 Some(StepSideEffect::new("runs the same command", format!("runs {program}")))
             }
             Op::Wipe { .. } => {
-                let data = &self.plan.relocated_by(step)?.data;
+                let data = &relocated_by(self.plan, step)?.data;
                 let owner =
                     WalOwner { member: step.member_id?, cluster: self.plan.base.cluster_id };
                 let kept = code(format!("{}/member.{}", data.path, owner.removed_suffix()));

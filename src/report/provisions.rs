@@ -8,6 +8,7 @@ use crate::model::evidence::hosts::{
     PlannedInstall, ReasonToIssue, TlsContent, TlsWrite,
 };
 use crate::model::evidence::key_deletion::KeyDeletion;
+use crate::plan::provisioning::lone_records;
 use crate::plan::{Plan, Step};
 use crate::report::{Row, Section, SectionKind, Sign, code, counted};
 
@@ -186,7 +187,7 @@ fn access(plan: &Plan) -> impl Iterator<Item = Row> {
 
 /// Returns the note about the records that are written although their TLS files stay as they are.
 pub(super) fn note_on_records(plan: &Plan) -> Option<String> {
-    let has_any = plan.applyable && !plan.hosts.as_ref()?.lone_records().is_empty();
+    let has_any = plan.applyable && !lone_records(plan.hosts.as_ref()?).is_empty();
     has_any.then(|| "`apply` records on the hosts which CAs and names the file lists.".to_owned())
 }
 

@@ -8,6 +8,9 @@ use crate::model::cluster::quorum::Standing;
 use crate::plan::preparation::Preparation;
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::{Performer, Plan, Step};
+use crate::planner::host_readiness::delete_or_rename_data::relocated_by;
+use crate::planner::host_readiness::delete_or_rename_data::renames_unseen_data_of;
+use crate::planner::procedures::change::corruption::disarms_corruption;
 use crate::report::effects::SideEffectWriter;
 use crate::report::{
     Column, Depth, ReportAudience, Row, Section, SectionKind, Sign, code, footnotes, notes,
@@ -75,7 +78,7 @@ pub(crate) fn title(plan: &Plan, step: &Step) -> Text {
             format!("move leadership from {member} to {}", code(to))
         }
         Op::UpdatePeerUrls { .. } => format!("set the peer URLs of {member}"),
-        Op::Remove if !plan.base.disturbances.is_empty() && !plan.disarms_corruption() => {
+        Op::Remove if !plan.base.disturbances.is_empty() && !disarms_corruption(plan) => {
             format!("remove {member}, and disarm its alarms")
         }
         Op::Remove => format!("remove {member}"),
@@ -95,7 +98,7 @@ pub(crate) fn title(plan: &Plan, step: &Step) -> Text {
         Op::MoveData { to, .. } => {
             format!("copy the data of {member} to {}", code(&to.host))
         }
-        Op::Wipe { .. } if !live.is_some_and(|old| plan.renames_unseen_data_of(old.id)) => {
+        Op::Wipe { .. } if !live.is_some_and(|old| renames_unseen_data_of(plan, old.id)) => {
             format!("delete the data of {member}")
         }
         Op::Wipe { .. } | Op::PutAside { .. } => format!("rename the data directory of {member}"),
@@ -198,7 +201,7 @@ pub(crate) fn checked_title(plan: &Plan, step: &Step) -> Text {
     if plan.may_skip(step) {
         return format!("{} if needed", title(plan, step).as_str()).into();
     }
-    if plan.relocated_by(step).is_none() {
+    if relocated_by(plan, step).is_none() {
         return title(plan, step);
     }
     let live = step.member_id.and_then(|id| plan.member(id));

@@ -6,6 +6,8 @@ use crate::model::cluster::op::Op;
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::step_safety::can_downgrade;
 use crate::plan::{Plan, Step};
+use crate::planner::host_readiness::delete_or_rename_data::relocated_by;
+use crate::planner::host_readiness::delete_or_rename_data::renames_unseen_data_of;
 use crate::report::code;
 
 /// Returns the note about the backup and the irreversible effects, unless the plan has no data to put at risk.
@@ -71,8 +73,8 @@ pub(super) fn removed_members(plan: &Plan) -> Vec<String> {
 /// Whether a step deletes data, and is not known to rename it instead.
 pub(crate) fn deletes_data(plan: &Plan, step: &Step) -> bool {
     step.op().deletes_data()
-        && plan.relocated_by(step).is_none()
-        && !step.member_id.is_some_and(|id| plan.renames_unseen_data_of(id))
+        && relocated_by(plan, step).is_none()
+        && !step.member_id.is_some_and(|id| renames_unseen_data_of(plan, id))
 }
 
 /// Returns the versions of a minor upgrade that reaches the last member. etcd then raises the cluster version, and the

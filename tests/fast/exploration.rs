@@ -21,6 +21,7 @@ use std::hash::Hash;
 use std::mem;
 use std::time::Duration;
 
+use etcdplan::internal::with_voters_down;
 use etcdplan::internal::{
     Action, Change, ClusterModel, DriverKind, Evidence, Finding, Health, Intent, LiveMember, Look,
     Member, MemberId, Name, Next, Observation, Op, Plan, PlanTask, Progress, Recording,
@@ -262,7 +263,7 @@ impl<'p> State<'p> {
         let seen = match (&self.seen, &self.outage) {
             (Some(seen), _) => observe(plan, seen),
             (None, Some(last)) if !self.answers() => {
-                Recording::from(observe(plan, last)).with_voters_down().live
+                with_voters_down(Recording::from(observe(plan, last))).live
             }
             (None, _) => plan.base.clone(),
         };

@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
+use etcdplan::internal::move_leader_first;
 use etcdplan::internal::{
     Action, ClusterModel, Limits, Observation, Standing, Topology, permit, sequences,
 };
@@ -45,7 +46,7 @@ impl Search {
     }
 
     fn take(&self, cluster: &ClusterModel, action: &Action) -> Option<ClusterModel> {
-        let transfer = cluster.move_leader_first(action, []);
+        let transfer = move_leader_first(cluster, action, []);
         let mut cluster = cluster.clone();
         for action in transfer.iter().chain([action]) {
             permit(assess(&cluster, action, &self.limits)).ok()?;

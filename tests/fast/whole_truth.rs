@@ -2,6 +2,7 @@
 
 use std::fs;
 
+use etcdplan::internal::as_checked;
 use etcdplan::internal::{DriverKind, Plan, SettingsPolicy, detailed_report, json, markdown};
 use serde_json::json;
 
@@ -276,7 +277,7 @@ fn a_plan_from_recorded_hosts_says_what_only_a_live_plan_checks() {
 
     // `apply` shows the plan after its own checks.
     let saved = Plan::from_json(&fs::read_to_string(folder.path().join("plan.json")).unwrap());
-    let checked = markdown(&detailed_report(&saved.unwrap().as_checked(Vec::new(), None)));
+    let checked = markdown(&detailed_report(&as_checked(&saved.unwrap(), Vec::new(), None)));
     assert!(!checked.contains("ot checked until"), "{checked}");
 }
 

@@ -20,7 +20,7 @@ use etcdplan::internal::{
     Applied, ClusterId, DriftMode, Etcd, EvidenceFlags, Exit, FilePlan, FileRequest, Finding,
     HostCheck, Observation, OnFailedJoin, Plan, PlanOrigin, PlanPurpose, PlanRequest, PlanTask,
     SessionFlags, TimeSpan, Topology, TopologyFile, apply, client_for, examine, look, plan_live,
-    report_of_plan,
+    report_of_plan, still_needs_replace,
 };
 use serde_json::json;
 
@@ -446,7 +446,7 @@ impl Life {
             };
 
         (output.has_acted, output.is_complete) = (ending.has_acted, ending.result.is_ok());
-        output.needs_replace = plan.still_needs_replace(output.done);
+        output.needs_replace = still_needs_replace(&plan, output.done);
         let exit = ending.exit();
         output.standing = ending.aftermath.standing;
         output.lines.extend(ending.aftermath.leftovers.iter().map(|it| it.as_str().to_owned()));

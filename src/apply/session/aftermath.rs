@@ -16,6 +16,7 @@ use crate::model::record::last_change::RecordedFailure;
 use crate::plan::purpose::PlanPurpose;
 use crate::planner::likely_mistakes::leftovers::FinishedWork;
 use crate::planner::way_back::reach::{BegunStarts, ChangeExtent, ChangeReach};
+use crate::planner::way_back::way_back_from;
 use crate::planner::way_back::{StoppedChange, WayBack};
 
 /// The state in which a run left the cluster, with warnings about it.
@@ -52,13 +53,16 @@ impl PartialChange {
     pub(crate) fn way_back(&self, standing: Option<Standing>) -> Result<WayBack, &'static str> {
         let Self { reach, intent, live, .. } = self;
         let unchanged = reach.names(ChangeExtent::Unchanged).len();
-        intent.way_back(StoppedChange {
-            live,
-            reach,
-            has_quorum: standing.map_or(unchanged > 1, Standing::has_quorum),
-            has_install_hook: self.has_install_hook,
-            has_copied_data: self.has_copied_data,
-        })
+        way_back_from(
+            intent,
+            StoppedChange {
+                live,
+                reach,
+                has_quorum: standing.map_or(unchanged > 1, Standing::has_quorum),
+                has_install_hook: self.has_install_hook,
+                has_copied_data: self.has_copied_data,
+            },
+        )
     }
 }
 

@@ -35,6 +35,9 @@ use crate::plan::provisioning::Provision;
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::{Plan, Step};
 use crate::planner::host_readiness::delete_or_rename_data::WhyUnverified;
+use crate::planner::host_readiness::delete_or_rename_data::reason_to_keep_data;
+use crate::planner::likely_mistakes::unasked_upgrade::check_promotion;
+use crate::planner::likely_mistakes::unasked_upgrade::check_version_of_started;
 use crate::planner::progress::Progress;
 
 /// An auxiliary task of a run that is not a step of the plan, such as a hook or a check.
@@ -307,10 +310,12 @@ impl<'p> AuxiliaryTaskContext<'_, 'p> {
         let (plan, cluster) = (self.plan, self.progress.cluster());
         let promotion = self.action.filter(|action| action.op() == &Op::Promote);
         let refusal = match promotion {
-            Some(promotion) => plan.check_promotion(&cluster, &promotion.member),
-            None => {
-                plan.steps.iter().take(done).find_map(|step| plan.check_started(&cluster, step))
-            }
+            Some(promotion) => check_promotion(plan, &cluster, &promotion.member),
+            None => plan
+                .steps
+                .iter()
+                .take(done)
+                .find_map(|step| check_version_of_started(plan, &cluster, step)),
         };
         refusal.map(AuxiliaryTask::Refuse)
     }
@@ -391,7 +396,7 @@ impl<'p> AuxiliaryTaskContext<'_, 'p> {
         let wipes = self.plan.steps.iter().filter(|step| step.op().deletes_data());
         wipes.filter(|wipe| !self.state.checked_wipes.contains(&wipe.position)).find_map(|wipe| {
             let member = self.progress.last_observation.member(wipe.member_id?)?;
-            let why = prepared.reason_to_keep_data(self.plan, member.id)?;
+            let why = reason_to_keep_data(prepared, self.plan, member.id)?;
             (why != WhyUnverified::IsDown)
                 .then_some(AuxiliaryTask::CheckDataCanBeRenamed(wipe, why))
         })

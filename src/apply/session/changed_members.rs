@@ -17,6 +17,7 @@ use crate::model::cluster::member::{Health, MemberId, Name};
 use crate::model::cluster::observation::{LastApply, LiveMember};
 use crate::plan::Step;
 use crate::plan::job::Job;
+use crate::planner::progress::stale::later_apply::apply_since;
 
 /// What a run knows about the members that have the change.
 #[derive(Debug, Default)]
@@ -143,7 +144,8 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// observation began.
     pub(super) async fn check_changed_members(&mut self, began: Duration, was_answered: bool) {
         // After a later apply, the run ends as stale, unless all its steps are done.
-        let later = self.progress.last_observation.apply_since(&self.plan.base, &self.plan.plan_id);
+        let later =
+            apply_since(&self.progress.last_observation, &self.plan.base, &self.plan.plan_id);
         if later.is_none() {
             self.track_new_processes().await;
         }

@@ -9,6 +9,7 @@ use crate::live::backend::{Backend, Etcd as _, EtcdCall};
 use crate::model::cluster::action::Action;
 use crate::model::cluster::observation::Disturbance;
 use crate::model::cluster::op::Op;
+use crate::planner::procedures::change::corruption::disarms_corruption;
 
 impl<'p, B: Backend, O: Operator + Send> ApplySession<'p, B, O> {
     pub(super) fn next_auxiliary_task(&self, phase: RunPhase<'_>) -> Option<AuxiliaryTask<'p>> {
@@ -132,7 +133,7 @@ impl<'p, B: Backend, O: Operator + Send> ApplySession<'p, B, O> {
     pub(super) async fn change_members(&mut self, action: &Action) -> Result<(), Finding> {
         let mut observation = self.progress.last_observation.clone();
         // A removal also disarms the CORRUPT alarm if it sees one, unless the plan has a step for that.
-        if self.plan.disarms_corruption() {
+        if disarms_corruption(self.plan) {
             observation.disturbances.remove(&Disturbance::Corrupt);
         }
         self.etcd.call(action, EtcdCall::Members(self.plan), &observation).await

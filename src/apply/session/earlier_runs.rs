@@ -18,7 +18,7 @@ use crate::model::record::reviewed_scope::ReviewedScope;
 use crate::model::topology::Hook;
 use crate::plan::caveats::Caveat;
 use crate::plan::purpose::PlanPurpose;
-use crate::planner::progress::done::earlier_restarts::ProcessComparison;
+use crate::planner::progress::done::compare_processes;
 
 impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// Reads the records of earlier runs from the cluster, and inherits the progress of an interrupted run of this
@@ -152,7 +152,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
 
     /// Whether an earlier apply has yet to restart a member that this plan leaves alone, and no other record shows that.
     fn leaves_restarts_of(&self, earlier: &Intent, observation: &Observation) -> bool {
-        let seen = ProcessComparison::reported(earlier, &self.plan.topology, observation);
+        let seen = compare_processes::as_reported(earlier, &self.plan.topology, observation);
         earlier.with_new_settings.is_empty()
             && earlier.remaining(observation, &seen).iter().any(|step| {
                 step.action.op().restarts()

@@ -14,6 +14,7 @@ use crate::model::cluster::member::{Health, Name};
 use crate::model::cluster::observation::LiveMember;
 use crate::model::evidence::hosts::{HostReport, LastStart};
 use crate::plan::job::Job;
+use crate::planner::advice::check_hints_of_run;
 use crate::planner::host_readiness::start_obstacles::FailureCause;
 
 /// The pause between two probes of a member that shows no sign of life.
@@ -98,7 +99,11 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         }
 
         let mut exit = exit_error(fault, &start.job);
-        self.plan.check_advice(&self.progress.last_observation, std::slice::from_mut(&mut exit));
+        check_hints_of_run(
+            self.plan,
+            &self.progress.last_observation,
+            std::slice::from_mut(&mut exit),
+        );
 
         start.failure = Some(exit);
         start.failure.clone()

@@ -15,6 +15,9 @@ use crate::live::drivers::Script;
 use crate::model::cluster::action::Action;
 use crate::plan::Step;
 use crate::plan::job::Job;
+use crate::planner::host_readiness::delete_or_rename_data::lacks_put_aside;
+use crate::planner::host_readiness::delete_or_rename_data::put_aside_instead_of;
+use crate::planner::host_readiness::delete_or_rename_data::reason_to_keep_data;
 use crate::planner::host_readiness::delete_or_rename_data::{ObstacleToKeeping, WhyUnverified};
 
 /// The pause between two probes for a process that is starting.
@@ -33,7 +36,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             self.show_and_journal(format!(
                 "{member} {why}, so its data is renamed instead of deleted"
             ))?;
-            job.op = self.plan.put_aside_instead_of(&job);
+            job.op = put_aside_instead_of(self.plan, &job);
         }
         let job = self.checked.approve(job);
 
@@ -104,10 +107,10 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// Returns why a `wipe` job renames its data instead, or `None` if the job runs as planned.
     async fn reason_to_rename(&self, job: &Job) -> Option<WhyUnverified> {
         let member = job.live.as_ref().filter(|_| job.op().deletes_data())?;
-        let why = self.auxiliary.prepared.reason_to_keep_data(self.plan, member.id)?;
+        let why = reason_to_keep_data(&self.auxiliary.prepared, self.plan, member.id)?;
         // Without a `putAside` program, the operator would be asked to rename data that is gone.
         let is_gone =
-            self.plan.lacks_put_aside(job) && self.obstacle_to_keeping(job).await.is_none();
+            lacks_put_aside(self.plan, job) && self.obstacle_to_keeping(job).await.is_none();
         (!is_gone).then_some(why)
     }
 

@@ -200,8 +200,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
 
     /// Returns the binaries that an install has replaced on the host of a job.
     fn previous_binaries(&self, job: &Job, version: Version) -> Option<Binaries> {
-        let program =
-            self.checked.sites()?.facts_of(job)?.supervisor.plain_unit()?.program.clone()?;
+        let program = job.facts(self.checked.sites()?)?.supervisor.plain_unit()?.program.clone()?;
         Some(Binaries {
             version,
             program,

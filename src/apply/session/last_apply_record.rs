@@ -19,6 +19,8 @@ use crate::model::record::last_change::LastChange;
 use crate::model::record::reviewed_scope::ReviewedScope;
 use crate::plan::outline::outline_without;
 use crate::plan::purpose::PlanPurpose;
+use crate::planner::likely_mistakes::cluster_name::other_name;
+use crate::planner::likely_mistakes::cluster_name::put_name_into;
 
 /// What a run knows about the cluster's record of the last apply.
 #[derive(Default)]
@@ -156,7 +158,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
 
         // A restored backup has the name of the cluster that it was taken from.
         let recorded_name = self.record.settings.stored.cluster_name.as_deref();
-        let has_other_name = self.plan.other_name(recorded_name).is_some();
+        let has_other_name = other_name(self.plan, recorded_name).is_some();
         // The run has acted only while there was no leader, so it has recorded nothing yet.
         let has_news = self.plan.purpose() == PlanPurpose::Bootstrap
             || ((!is_finished || has_other_name) && self.plan.has_step(Op::replaces_cluster))
@@ -218,7 +220,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         let (plan, etcd, live) = (self.plan, &*self.etcd, &self.progress.last_observation);
         // The name is no part of `current`, because it is never by itself a reason to replace the record.
         let mut settings = self.record.settings.current.clone();
-        plan.record_name(&mut settings);
+        put_name_into(plan, &mut settings);
 
         let written = if self.record.is_change_suspended {
             // Only the settings change, so that the command of that apply still continues it.

@@ -10,6 +10,7 @@ use crate::model::cluster::op::Op;
 use crate::model::record::intent::{CleanedUp, Intent, Restarted, Until};
 use crate::plan::change_id::effect;
 use crate::plan::purpose::PlanPurpose;
+use crate::planner::way_back::file_edit::undo_in_file;
 
 impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// Returns the restarts that a retry may skip. A failed member is restarted again, to pick up a fix on its host.
@@ -94,7 +95,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             defragmented: self.record.defragmented.clone(),
             until: self.until(),
             continued_recovery: self.record.recovery.clone(),
-            undo: is_change.then(|| self.plan.file_undo(is_file_unchanged)),
+            undo: is_change.then(|| undo_in_file(self.plan, is_file_unchanged)),
             ..planned
         };
         match &self.record.begun {

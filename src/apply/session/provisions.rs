@@ -20,6 +20,7 @@ use crate::live::backend::{Backend, Etcd as _, HostOperations};
 use crate::model::cluster::member::Health;
 use crate::model::cluster::observation::Observation;
 use crate::model::evidence::hosts::HostSection;
+use crate::plan::provisioning::lone_records;
 use crate::plan::provisioning::{Provided, Provision};
 use crate::planner::host_readiness::tls_files::{restart_job, url_that_shows};
 
@@ -177,7 +178,7 @@ pub(in crate::apply) async fn store_lone_records(
     section: &HostSection,
     hosts: &impl HostOperations,
 ) -> Result<(), Text> {
-    let provisions = section.lone_records();
+    let provisions = lone_records(section);
     let results = join_all(provisions.iter().map(|it| hosts.provide(it))).await;
     let Some(why) = results.into_iter().find_map(Result::err) else { return Ok(()) };
     Err(format!("The file's CAs and names were not recorded: {}", why.message.as_str()).into())

@@ -16,6 +16,7 @@ use crate::model::cluster::action::Action;
 use crate::model::cluster::member::{Health, MemberId, Name};
 use crate::model::cluster::observation::LiveMember;
 use crate::plan::job::Job;
+use crate::planner::draft::as_checked;
 
 /// What a run knows about the restarts that its plan allows it to skip.
 #[derive(Debug, Default)]
@@ -69,7 +70,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
 
     /// Picks the canaries among the members that really start.
     pub(super) fn choose_canaries(&mut self) {
-        let shown = self.plan.as_checked(Vec::new(), self.checked.hosts.clone());
+        let shown = as_checked(self.plan, Vec::new(), self.checked.hosts.clone());
         let canaries = shown.canaries_without(&self.skipped_members());
         self.auxiliary.changed.canaries = canaries.into_iter().cloned().collect();
     }

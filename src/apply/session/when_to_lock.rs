@@ -15,6 +15,8 @@ use crate::model::cluster::member::Health;
 use crate::model::cluster::model::ClusterModel;
 use crate::model::cluster::observation::Observation;
 use crate::planner::progress::stale::disks::after_recovery;
+use crate::planner::progress::stale::disks::has_recovered;
+use crate::planner::progress::stale::later_apply::apply_since;
 
 /// How long a lock may go unconfirmed before another apply may have run in the meantime. Waiting for an election never
 /// takes this long.
@@ -201,9 +203,9 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             && self.history.has_acted
             && self.progress.last_observation.leader.is_some()
             && let Ok(now) = self.etcd.look().await
-            && let Some(overtaken) = now.apply_since(&self.plan.base, &self.plan.plan_id)
+            && let Some(overtaken) = apply_since(&now, &self.plan.base, &self.plan.plan_id)
         {
-            let has_recovered = self.plan.has_recovered(&self.plan.observed(&now));
+            let has_recovered = has_recovered(self.plan, &self.plan.observed(&now));
             return Err(if has_recovered {
                 after_recovery(self.plan, overtaken)
             } else {

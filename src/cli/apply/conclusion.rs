@@ -1,5 +1,6 @@
 //! The final output of `apply`: the result, or how to continue or back out.
 
+use crate::apply::ending::still_needs_replace;
 use crate::apply::ending::{ApplyEnding, ClusterAfterApply, Shortfall};
 use crate::apply::session::aftermath::Aftermath;
 use crate::base::finding::{Code, Finding};
@@ -17,6 +18,7 @@ use crate::model::cluster::quorum::Standing;
 use crate::plan::job::Job;
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::{Performer, Plan, Step, Summary};
+use crate::planner::way_back::file_edit::way_back_from_start;
 use crate::planner::way_back::reach::ChangeExtent;
 
 pub(super) const DIFFERENT_DATA: &str = "the members hold different data";
@@ -224,7 +226,7 @@ fn command_for_file(plan: &Plan, done: usize) -> HintCommand {
 fn say_what_to_do_if_start_fails(plan: &Plan, step: &Step, console: Console) {
     let file = &plan.source.file;
     let member = &step.action.member;
-    if let Some(edit) = plan.way_back_from_start(step) {
+    if let Some(edit) = way_back_from_start(plan, step) {
         let start = HintSubcommand::Apply.with([HintFlag::RESTART_ALL]);
         console.note(format!(
             "If {member} cannot start with the file's settings, {edit}, then run: `{}`",
@@ -293,7 +295,7 @@ fn next_command(plan: &Plan, done: usize, args: &ApplyArgs, console: Console) ->
         return console.invocation.pasteable(&HintSubcommand::Apply.into(), &plan.source.file);
     }
     let left_out: &[_] =
-        if plan.still_needs_replace(done) { &["until"] } else { &["until", "replace"] };
+        if still_needs_replace(plan, done) { &["until"] } else { &["until", "replace"] };
     console.invocation.command_line(&["apply"], left_out)
 }
 

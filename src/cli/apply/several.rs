@@ -15,6 +15,7 @@ use crate::plan::Plan;
 use crate::plan::reviews::next_change::{
     PlanStatus, Review, ReviewedPlan, RolloutDecision, StopReason,
 };
+use crate::planner::draft::as_checked;
 use crate::report::rollout;
 
 pub(super) fn run(args: &ApplyArgs, console: Console) -> Result<Exit, Vec<Finding>> {
@@ -78,7 +79,7 @@ pub(crate) fn survey<'f>(
         SurveyedCluster::live(file, true, flags, console).await
     })?;
 
-    let results = results_with(rollout.stages.iter(), |plan| plan.as_checked(Vec::new(), None));
+    let results = results_with(rollout.stages.iter(), |plan| as_checked(plan, Vec::new(), None));
     console.print(&results.render(PlanOutputFormat::Text, args.verbose, console))?;
     if files.len() > 1 {
         console.print(&rollout::overview(results.files()))?;

@@ -28,6 +28,8 @@ use crate::live::journal::{self, Journal};
 use crate::model::evidence::hosts::HostSection;
 use crate::model::evidence::remains::RecoveryEvidence;
 use crate::plan::Plan;
+use crate::planner::draft::as_checked;
+use crate::planner::host_readiness::preflight::diffs_as_warnings;
 
 pub(super) struct Terminal<'a> {
     apply: ClusterApply<'a>,
@@ -90,10 +92,10 @@ impl Desk for Terminal<'_> {
         }
         recorder.record(|result| {
             result.add_findings(&warnings);
-            result.add_findings(&hosts.iter().flat_map(HostSection::diffs).collect::<Vec<_>>());
+            result.add_findings(&hosts.iter().flat_map(diffs_as_warnings).collect::<Vec<_>>());
         });
 
-        let shown = self.shown.insert(plan.as_checked(warnings, hosts));
+        let shown = self.shown.insert(as_checked(plan, warnings, hosts));
         if let Some(unfinished) = &self.unfinished_restore {
             unfinished.report_in(&mut shown.findings, Severity::Warning);
         }

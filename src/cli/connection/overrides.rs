@@ -15,6 +15,7 @@ use crate::cli::connection::{ConnectionFlags, variable};
 use crate::cli::console::Console;
 use crate::cli::file::LoadedTopology;
 use crate::plan::Plan;
+use crate::planner::draft::with_finding;
 use crate::report::code;
 
 /// A connection setting that both the topology file and the command line can give.
@@ -184,7 +185,7 @@ impl Overrides {
         {
             // The plan's id covers its findings, and adding one computes the id again.
             plan.findings = findings;
-            return plan.with_finding(last);
+            return with_finding(plan, last);
         }
         plan
     }

@@ -14,13 +14,13 @@ use crate::model::evidence::hosts::{
     DataState, HostFacts, MemberSite, MemberSites, SiteProbeResult, UnpublishedMember,
 };
 use crate::model::evidence::recording::{Evidence, Recording};
+use crate::model::record::member_list_change::{JoiningMember, MemberListChange};
 use crate::model::topology::{DataPolicy, HostDefaults, MemberSpec, TopologyFile, errors_in};
 use crate::plan::diff::pair::fits;
 use crate::plan::retirement::Retirement;
 use crate::planner::advice::{HintChecker, assumed_remains};
 use crate::planner::host_readiness::start_obstacles::{FailureCause, has_urls};
 use crate::planner::request::PlanRequest;
-use crate::planner::unfinished::members::{JoiningMember, MemberListChange};
 
 /// The topology, cluster and hosts as they will be once the operator has followed the hints so far.
 #[derive(Clone)]

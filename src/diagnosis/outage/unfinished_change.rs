@@ -4,7 +4,7 @@ use super::remedy::RemedyPlanner;
 use super::{DiagnosedHost, HostFaults, Incident, IncidentRemedy, MemberFault, OutageContext};
 use crate::base::help::{Hint, HintOrder, HintStep};
 use crate::model::record::intent::Intent;
-use crate::planner::unfinished::members::MemberListChange;
+use crate::model::record::member_list_change::MemberListChange;
 
 impl<'a> OutageContext<'a> {
     /// Returns the change of members that an apply has left unfinished. It is empty without a quorum, because any

@@ -246,7 +246,7 @@ impl SshDriver {
 
     /// Like `probe`, but a failure also has what was found before it.
     async fn try_probe(&self, job: &Job) -> Result<ProbedHost<'_>, ProbeFailure> {
-        let found = self.gathered.hosts.facts_of(job);
+        let found = job.facts(&self.gathered.hosts);
         let arrives = job.starts() || matches!(job.op(), Op::Restore { .. });
         let template = if arrives { self.gathered.templates.get(&job.member) } else { None };
         let target = ProbeTarget::of_job(job, &self.topology, found);

@@ -310,4 +310,21 @@ impl Intent {
                 .zip(topology.secrets_digest())
                 .is_none_or(|(a, b)| a == b)
     }
+
+    /// Returns what it takes to undo this change in the file. Earlier releases do not store that, so it is estimated
+    /// for their intents.
+    pub(crate) fn file_undo(&self) -> FileUndo {
+        self.undo.unwrap_or_else(|| {
+            let settings = if !self.with_new_settings.is_empty() {
+                SettingsUndo::Revert
+            } else if self.writes_unrecorded_settings && !self.restarts().is_empty() {
+                SettingsUndo::NameOldValues
+            } else {
+                SettingsUndo::Nothing
+            };
+            let changes_members =
+                !self.new_names.is_empty() || self.steps.iter().any(|it| it.op().changes_members());
+            FileUndo { settings, changes_members, writes_image: false }
+        })
+    }
 }

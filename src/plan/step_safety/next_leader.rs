@@ -80,16 +80,14 @@ fn successor_of<'c>(
     })
 }
 
-impl ClusterModel {
-    /// The `moveLeader` that must come before an action that takes the leader down. It cuts the pause in writes from
-    /// 1 to 2 s to about 10 ms. The preferred target is a voter that no `later` action takes down.
-    pub fn move_leader_first<'a>(
-        &self,
-        action: &Action,
-        later: impl IntoIterator<Item = &'a Action>,
-    ) -> Option<Action> {
-        NamedEvidence::default().leader_move_before(self, action, later)
-    }
+/// The `moveLeader` that must come before an action that takes the leader down. It cuts the pause in writes from
+/// 1 to 2 s to about 10 ms. The preferred target is a voter that no `later` action takes down.
+pub fn move_leader_first<'a>(
+    cluster: &ClusterModel,
+    action: &Action,
+    later: impl IntoIterator<Item = &'a Action>,
+) -> Option<Action> {
+    NamedEvidence::default().leader_move_before(cluster, action, later)
 }
 
 #[cfg(test)]

@@ -7,9 +7,9 @@ use crate::model::cluster::observation::{Disturbance, LiveMember, Observation};
 use crate::model::cluster::op::Op;
 use crate::model::record::intent::Intent;
 use crate::model::record::pending::{PendingWork, RestartCause, RestartState};
+use crate::model::record::remaining::RecordedStep;
 use crate::model::topology::{MemberSpec, Topology};
 use crate::plan::diff::pair::{fits, kept};
-use crate::planner::progress::remaining::RecordedStep;
 use crate::planner::request::{ChangeRequest, UpkeepRequest};
 
 /// The entries of the file that have a member, each with that member.

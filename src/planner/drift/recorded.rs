@@ -21,7 +21,7 @@ use crate::planner::draft::PlanDraft;
 use crate::planner::drift::on_hosts::HostComparison;
 use crate::planner::host_readiness::preflight::reverts::probed_settings;
 use crate::planner::inputs::Planner;
-use crate::planner::progress::done::earlier_restarts::restarted_by_hand;
+use crate::planner::progress::done::compare_processes::restarted_by_hand;
 use crate::planner::repairs::may_be_down_for_its_settings;
 use crate::planner::request::DriftMode;
 use crate::planner::situation::Situation;

@@ -90,99 +90,90 @@ impl ObstacleToKeeping {
     }
 }
 
-impl CompletedPreparations {
-    /// Returns why a member's data is renamed although the plan wipes it, or `None` if it is deleted.
-    pub(crate) fn reason_to_keep_data(
-        &self,
-        plan: &Plan,
-        member: MemberId,
-    ) -> Option<WhyUnverified> {
-        if !plan.member(member)?.health.may_run() {
-            return plan.renames_unseen_data_of(member).then_some(WhyUnverified::IsDown);
-        }
-        if self.skips_hashes {
-            return (!plan.topology.policy.wipe_removed).then_some(WhyUnverified::NotCompared);
-        }
-        (!self.hashed.contains(&member)).then_some(WhyUnverified::NoMatchingHash)
+/// Returns why a member's data is renamed although the plan wipes it, or `None` if it is deleted.
+pub(crate) fn reason_to_keep_data(
+    prepared: &CompletedPreparations,
+    plan: &Plan,
+    member: MemberId,
+) -> Option<WhyUnverified> {
+    if !plan.member(member)?.health.may_run() {
+        return renames_unseen_data_of(plan, member).then_some(WhyUnverified::IsDown);
     }
+    if prepared.skips_hashes {
+        return (!plan.topology.policy.wipe_removed).then_some(WhyUnverified::NotCompared);
+    }
+    (!prepared.hashed.contains(&member)).then_some(WhyUnverified::NoMatchingHash)
 }
 
-impl Plan {
-    /// Whether the plan wipes this member while it is down, so that its data is renamed instead.
-    pub(crate) fn renames_unseen_data_of(&self, member: MemberId) -> bool {
-        !self.topology.policy.wipe_removed && self.unseen_wipes().any(|wiped| wiped.id == member)
-    }
-
-    /// Whether a program would delete the data in this `wipe` job, and none can rename it. If the operator runs the
-    /// step, the script renames the data.
-    pub fn lacks_put_aside(&self, wipe: &Job) -> bool {
-        let driver = &self.topology.driver;
-        !self.topology.policy.wipe_removed
-            && !driver.is_by_hand(&wipe.op)
-            && driver.is_by_hand(&self.put_aside_instead_of(wipe))
-    }
-
-    /// Returns the task that renames the data which a job would wipe.
-    pub(crate) fn put_aside_instead_of(&self, wipe: &Job) -> Op {
-        Op::PutAside { at: wipe.place().clone(), cluster: self.base.cluster_id }
-    }
-
-    /// Warns of the data that `policy.wipeRemoved` deletes although its member is down.
-    pub(crate) fn warnings_of_wipes(&self) -> impl Iterator<Item = Finding> {
-        self.unseen_wipes().filter(|_| self.topology.policy.wipe_removed).map(|member| {
-            let message =
-                format!("{member} does not answer, so its data is deleted without a comparison");
-            Code::DeletesUncomparedData
-                .warning(message)
-                .detail("`policy.wipeRemoved` asks for that")
-        })
-    }
-
-    /// Returns the members that the plan wipes while they are down, so that their data cannot be compared.
-    fn unseen_wipes(&self) -> impl Iterator<Item = &LiveMember> {
-        let wipes = self.steps.iter().filter(|step| step.op().deletes_data());
-        let members = wipes.filter_map(|step| self.member(step.member_id?));
-        // A member without a name has never served.
-        members.filter(|member| member.name.is_some() && !member.health.may_run())
-    }
+/// Whether the plan wipes this member while it is down, so that its data is renamed instead.
+pub(crate) fn renames_unseen_data_of(plan: &Plan, member: MemberId) -> bool {
+    !plan.topology.policy.wipe_removed && unseen_wipes(plan).any(|wiped| wiped.id == member)
 }
 
-impl Plan {
-    /// Returns the `wipe` jobs that are known to rename their data, because their members are down.
-    pub fn wipes_of_unseen_data(&self) -> Vec<Job> {
-        let wipes = self.steps.iter().filter(|step| {
-            step.op().deletes_data()
-                && step.member_id.is_some_and(|id| self.renames_unseen_data_of(id))
-        });
-        wipes.filter_map(|step| Job::for_step(self, step, &self.base)).collect()
+/// Whether a program would delete the data in this `wipe` job, and none can rename it. If the operator runs the
+/// step, the script renames the data.
+pub(crate) fn lacks_put_aside(plan: &Plan, wipe: &Job) -> bool {
+    let driver = &plan.topology.driver;
+    !plan.topology.policy.wipe_removed
+        && !driver.is_by_hand(&wipe.op)
+        && driver.is_by_hand(&put_aside_instead_of(plan, wipe))
+}
+
+/// Returns the task that renames the data which a job would wipe.
+pub(crate) fn put_aside_instead_of(plan: &Plan, wipe: &Job) -> Op {
+    Op::PutAside { at: wipe.place().clone(), cluster: plan.base.cluster_id }
+}
+
+/// Warns of the data that `policy.wipeRemoved` deletes although its member is down.
+pub(crate) fn warnings_of_wipes(plan: &Plan) -> impl Iterator<Item = Finding> {
+    unseen_wipes(plan).filter(|_| plan.topology.policy.wipe_removed).map(|member| {
+        let message =
+            format!("{member} does not answer, so its data is deleted without a comparison");
+        Code::DeletesUncomparedData.warning(message).detail("`policy.wipeRemoved` asks for that")
+    })
+}
+
+/// Returns the members that the plan wipes while they are down, so that their data cannot be compared.
+fn unseen_wipes(plan: &Plan) -> impl Iterator<Item = &LiveMember> {
+    let wipes = plan.steps.iter().filter(|step| step.op().deletes_data());
+    let members = wipes.filter_map(|step| plan.member(step.member_id?));
+    // A member without a name has never served.
+    members.filter(|member| member.name.is_some() && !member.health.may_run())
+}
+
+/// Returns the `wipe` jobs that are known to rename their data, because their members are down.
+pub fn wipes_of_unseen_data(plan: &Plan) -> Vec<Job> {
+    let wipes = plan.steps.iter().filter(|step| {
+        step.op().deletes_data()
+            && step.member_id.is_some_and(|id| renames_unseen_data_of(plan, id))
+    });
+    wipes.filter_map(|step| Job::for_step(plan, step, &plan.base)).collect()
+}
+
+/// Refuses each wipe of unseen data that no program can rename. With a `check` program, the check of the hosts
+/// decides instead, because the data may be gone.
+pub(crate) fn refusals_of_wipes(plan: &Plan) -> Vec<Finding> {
+    let mut wipes = wipes_of_unseen_data(plan);
+    wipes.retain(|wipe| lacks_put_aside(plan, wipe) && !plan.topology.driver.has_check());
+    let refusal = |wipe| ObstacleToKeeping::NoProgram.refusal(plan, wipe, WhyUnverified::IsDown);
+    wipes.iter().map(refusal).collect()
+}
+
+/// Whether only the check of the hosts can tell if unseen data can be kept. The `ssh` driver reads that with the
+/// other facts of a host.
+pub(crate) fn needs_check_to_keep_data(plan: &Plan) -> bool {
+    let is_local = plan.topology.driver.capabilities().runs_locally;
+    wipes_of_unseen_data(plan).iter().any(|wipe| is_local || lacks_put_aside(plan, wipe))
+}
+
+/// The facts of the host on which a `wipe` only renames the data, because the member moves to another directory.
+pub(crate) fn relocated_by<'p>(plan: &'p Plan, step: &Step) -> Option<&'p HostFacts> {
+    if !step.op().deletes_data() {
+        return None;
     }
 
-    /// Refuses each wipe of unseen data that no program can rename. With a `check` program, the check of the hosts
-    /// decides instead, because the data may be gone.
-    pub(crate) fn refusals_of_wipes(&self) -> Vec<Finding> {
-        let mut wipes = self.wipes_of_unseen_data();
-        wipes.retain(|wipe| self.lacks_put_aside(wipe) && !self.topology.driver.has_check());
-        let refusal =
-            |wipe| ObstacleToKeeping::NoProgram.refusal(self, wipe, WhyUnverified::IsDown);
-        wipes.iter().map(refusal).collect()
-    }
-
-    /// Whether only the check of the hosts can tell if unseen data can be kept. The `ssh` driver reads that with the
-    /// other facts of a host.
-    pub(crate) fn needs_check_to_keep_data(&self) -> bool {
-        let is_local = self.topology.driver.capabilities().runs_locally;
-        self.wipes_of_unseen_data().iter().any(|wipe| is_local || self.lacks_put_aside(wipe))
-    }
-
-    /// The facts of the host on which a `wipe` only renames the data, because the member moves to another directory.
-    pub(crate) fn relocated_by(&self, step: &Step) -> Option<&HostFacts> {
-        if !step.op().deletes_data() {
-            return None;
-        }
-
-        let site = self.sites()?.of_member(step.member_id?)?;
-        site.facts().ok().filter(|facts| facts.keeps_old_data())
-    }
+    let site = plan.sites()?.of_member(step.member_id?)?;
+    site.facts().ok().filter(|facts| facts.keeps_old_data())
 }
 
 /// Returns what prevents a `wipe` job from renaming its data instead, by what a driver has read without a probe.
@@ -194,7 +185,7 @@ pub(super) fn obstacle_to_keeping(
     if data.is_gone {
         return None;
     }
-    if plan.lacks_put_aside(wipe) {
+    if lacks_put_aside(plan, wipe) {
         return Some(ObstacleToKeeping::NoProgram);
     }
 
@@ -210,7 +201,7 @@ pub(super) fn obstacle_to_keeping(
 /// Refuses each wipe of unseen data that cannot be renamed, by what a driver has read without a probe.
 pub(super) fn refusals(plan: &Plan, old_data: &[(Job, OldData)]) -> Vec<Finding> {
     let refusal = |(wipe, data): &(Job, OldData)| {
-        wipe.live.as_ref().filter(|old| plan.renames_unseen_data_of(old.id))?;
+        wipe.live.as_ref().filter(|old| renames_unseen_data_of(plan, old.id))?;
         Some(obstacle_to_keeping(plan, wipe, data)?.refusal(plan, wipe, WhyUnverified::IsDown))
     };
     old_data.iter().filter_map(refusal).collect()
@@ -219,7 +210,7 @@ pub(super) fn refusals(plan: &Plan, old_data: &[(Job, OldData)]) -> Vec<Finding>
 /// Returns the owner of the data that a job would clear, if that data is only renamed, because its member moves to
 /// another directory.
 pub(super) fn relocated_owner(job: &Job, sites: &MemberSites) -> Option<WalOwner> {
-    let is_kept = sites.facts_of(job)?.keeps_old_data();
+    let is_kept = job.facts(&sites)?.keeps_old_data();
     let owner = WalOwner { member: job.live.as_ref()?.id, cluster: job.cluster? };
     (job.op().clears_data() && is_kept && !job.replaces_cluster()).then_some(owner)
 }
@@ -244,7 +235,7 @@ mod tests {
             topology.policy.wipe_removed = wipes;
             let plan = replacement_of_m3("voters=(m1* m2 m3)", &topology);
             let without_hashes = CompletedPreparations::new(true);
-            assert_eq!(without_hashes.reason_to_keep_data(&plan, MemberId(3)), why);
+            assert_eq!(reason_to_keep_data(&without_hashes, &plan, MemberId(3)), why);
         }
     }
 

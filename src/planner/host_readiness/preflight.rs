@@ -43,7 +43,7 @@ use crate::model::etcd_config::SettingValues;
 use crate::model::evidence::databases::{QUOTA, quota_setting};
 use crate::model::evidence::hosts::{
     AccessChange, ControlPlane, DataState, HostFacts, HostReadiness, HostSection, MemberChanges,
-    MemberSite, MemberSites, SettingChange, TlsRecordWrite, TlsWrite, UnpreparedHost, unchecked,
+    MemberSites, SettingChange, TlsRecordWrite, TlsWrite, UnpreparedHost, unchecked,
 };
 use crate::model::evidence::originals::StartOriginals;
 use crate::model::topology::{Hook, SettingsPolicy, Topology};
@@ -278,41 +278,13 @@ fn without_host_of(member: &Name, topology: &Topology) -> Hint {
     }
 }
 
-impl HostSection {
-    /// The diff of each file as a warning, for programs that read only findings.
-    pub(crate) fn diffs(&self) -> Vec<Finding> {
-        let diffs = self.settings.iter().flat_map(|MemberChanges { host, changes, .. }| {
-            let files = SettingChange::by_file(changes).into_iter();
-            files.map(|(file, changes)| start_obstacles::changes_warning(host, file, &changes))
-        });
-        diffs.collect()
-    }
-}
-
-impl MemberSites {
-    /// Returns the facts of the host that a job works on, if they could be read.
-    pub(crate) fn facts_of(&self, job: &Job) -> Option<&HostFacts> {
-        self.of_job(job)?.facts().ok().map(|facts| facts.for_job(job))
-    }
-
-    /// The site at which a job works. A member starts at the location in its entry, and stops at its current location.
-    pub(crate) fn of_job(&self, job: &Job) -> Option<&MemberSite> {
-        let of_member = job.live.as_ref().and_then(|live| self.of_member(live.id));
-        let of_entry = job.entry.as_ref().and_then(|entry| self.of_entry(&entry.name));
-        let sites = if job.keeps_down() { [of_member, of_entry] } else { [of_entry, of_member] };
-        sites.into_iter().flatten().min_by_key(|site| site.host != job.origin().host)
-    }
-}
-
-impl HostFacts {
-    /// Returns the facts of the location that the job uses. A new member starts at the file's location, wherever the
-    /// old one has run.
-    fn for_job(&self, job: &Job) -> &Self {
-        match &self.relocation {
-            Some(relocation) if job.starts() && job.is_new() => &relocation.destination,
-            _ => self,
-        }
-    }
+/// The diff of each file as a warning, for programs that read only findings.
+pub(crate) fn diffs_as_warnings(section: &HostSection) -> Vec<Finding> {
+    let diffs = section.settings.iter().flat_map(|MemberChanges { host, changes, .. }| {
+        let files = SettingChange::by_file(changes).into_iter();
+        files.map(|(file, changes)| start_obstacles::changes_warning(host, file, &changes))
+    });
+    diffs.collect()
 }
 
 /// Checks the jobs of a plan against the facts of their hosts.
@@ -417,7 +389,7 @@ impl PreflightChecker<'_> {
             return None;
         }
 
-        let site = self.hosts.of_job(start)?;
+        let site = start.site(&self.hosts)?;
         let relocation = site.facts().ok()?.relocation.as_ref()?;
         if start.is_new() {
             return relocation.occupied(&site.host, &start.member);
@@ -576,13 +548,13 @@ impl PreflightChecker<'_> {
     }
 
     fn facts(&self, job: &Job) -> Result<&HostFacts, Finding> {
-        let Some(site) = self.hosts.of_job(job) else {
+        let Some(site) = job.site(&self.hosts) else {
             let message =
                 format!("there is no information about {} on `{}`", job.member, job.place().host);
             return Err(Code::HostNotInRecording
                 .refusal(message)
                 .help("record the hosts of this file: `etcdplan observe -f FILE --hosts`"));
         };
-        site.facts().map(|facts| facts.for_job(job)).map_err(Clone::clone)
+        site.facts().map(|facts| job.at_own_location(&facts)).map_err(Clone::clone)
     }
 }

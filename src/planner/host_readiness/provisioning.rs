@@ -122,7 +122,7 @@ pub(crate) fn needs<'a>(plan: &'a Plan, hosts: &'a HostSection) -> Vec<Need<'a>>
         let start = plan.steps_of(&entry.name).find(|step| step.op().starts());
         let job = start.and_then(|start| jobs.iter().find(|job| job.step == Some(start.number)));
         let of_entry = || hosts.sites.of_entry(&entry.name)?.facts().ok();
-        let Some(facts) = job.and_then(|job| hosts.sites.facts_of(job)).or_else(of_entry) else {
+        let Some(facts) = job.and_then(|job| job.facts(&hosts.sites)).or_else(of_entry) else {
             continue;
         };
 
@@ -132,7 +132,7 @@ pub(crate) fn needs<'a>(plan: &'a Plan, hosts: &'a HostSection) -> Vec<Need<'a>>
             .filter(|write| write.member == entry.name && write.host == entry.address())
             .cloned()
             .collect();
-        let own = InstallationQuery::of(entry.address(), facts);
+        let own = query_for(entry.address(), facts);
         let need = |occasion, target, tls, software| {
             Need { member: entry.name.clone(), occasion, facts, target, tls, software }.with_files()
         };
@@ -141,7 +141,7 @@ pub(crate) fn needs<'a>(plan: &'a Plan, hosts: &'a HostSection) -> Vec<Need<'a>>
             let fitting = others
                 .filter_map(|site| Some((site, site.facts().ok()?)))
                 .filter(|(_, facts)| facts.readiness.version == version);
-            let suppliers = fitting.map(|(site, facts)| InstallationQuery::of(&site.host, facts));
+            let suppliers = fitting.map(|(site, facts)| query_for(&site.host, facts));
             Some(SoftwareNeed {
                 version,
                 model,
@@ -165,7 +165,7 @@ pub(crate) fn needs<'a>(plan: &'a Plan, hosts: &'a HostSection) -> Vec<Need<'a>>
             let model = model.filter(|_| facts.supervisor == Supervisor::Unknown);
             let model = model.and_then(|it| {
                 let unit = it.facts.supervisor.plain_unit()?;
-                Some((InstallationQuery::of(it.host, it.facts), unit, directories(it.facts)))
+                Some((query_for(it.host, it.facts), unit, directories(it.facts)))
             });
             let like = model.as_ref().map_or_default(|(query, ..)| query.clone());
             let named = entry
@@ -209,7 +209,7 @@ fn of_leaving_member<'a>(site: &'a MemberSite, hosts: &HostSection) -> Option<Ne
             && hosts.sites.of_entry(&write.member).is_none_or(|own| own.host != site.host)
     };
     let tls: Vec<_> = hosts.tls.iter().filter(is_its).cloned().collect();
-    let (member, target) = (tls.first()?.member.clone(), InstallationQuery::of(&site.host, facts));
+    let (member, target) = (tls.first()?.member.clone(), query_for(&site.host, facts));
     Some(
         Need { member, occasion: Occasion::Renewal, facts, target, tls, software: None }
             .with_files(),
@@ -227,15 +227,13 @@ pub(crate) fn planned_installs(plan: &Plan, hosts: &HostSection) -> Vec<PlannedI
     needs(plan, hosts).into_iter().filter_map(install).collect()
 }
 
-impl InstallationQuery {
-    fn of(host: &str, facts: &HostFacts) -> Self {
-        Self {
-            host: host.to_owned(),
-            supervisor: facts.supervisor.name().map(str::to_owned),
-            pid: facts.process.as_ref().map(|process| process.pid),
-            program: facts.supervisor.plain_unit().and_then(|unit| unit.program.clone()),
-            files: BTreeSet::new(),
-        }
+fn query_for(host: &str, facts: &HostFacts) -> InstallationQuery {
+    InstallationQuery {
+        host: host.to_owned(),
+        supervisor: facts.supervisor.name().map(str::to_owned),
+        pid: facts.process.as_ref().map(|process| process.pid),
+        program: facts.supervisor.plain_unit().and_then(|unit| unit.program.clone()),
+        files: BTreeSet::new(),
     }
 }
 

@@ -28,169 +28,167 @@ use crate::plan::step_safety::troubles;
 /// The name in the cluster's record, if it has one, or why that record could not be read.
 pub(crate) type RecordedName<'a> = Result<Option<&'a str>, &'a UnreadKeys>;
 
-impl Plan {
-    /// Whether the recorded name decides if this plan may run. Files and hooks count like steps.
-    pub(crate) fn depends_on_name(&self) -> bool {
-        match self.purpose() {
-            PlanPurpose::Change | PlanPurpose::Upkeep | PlanPurpose::Destroy => self.needs_run(),
-            // Expired certificates may keep every member from answering.
-            PlanPurpose::Renewal => !self.base.members.is_empty(),
-            // These have their own rules.
-            PlanPurpose::Bootstrap | PlanPurpose::Recovery | PlanPurpose::RollBack => false,
-        }
+/// Whether the recorded name decides if this plan may run. Files and hooks count like steps.
+pub(crate) fn depends_on_name(plan: &Plan) -> bool {
+    match plan.purpose() {
+        PlanPurpose::Change | PlanPurpose::Upkeep | PlanPurpose::Destroy => plan.needs_run(),
+        // Expired certificates may keep every member from answering.
+        PlanPurpose::Renewal => !plan.base.members.is_empty(),
+        // These have their own rules.
+        PlanPurpose::Bootstrap | PlanPurpose::Recovery | PlanPurpose::RollBack => false,
+    }
+}
+
+/// Judges this plan by the cluster's `recorded` name. Returns a warning if a person must confirm the plan.
+///
+/// `now` is the cluster as it is now. If this plan continues an apply, it may have the file's members already.
+pub(crate) fn check_recorded_name(
+    plan: &Plan,
+    now: &Observation,
+    recorded: RecordedName<'_>,
+) -> Result<Option<Finding>, Finding> {
+    if !depends_on_name(plan) {
+        return Ok(None);
+    }
+    if let Ok(Some(name)) = recorded {
+        return match other_name(plan, Some(name)) {
+            Some(PLACEHOLDER_NAME) if has_most_members_of(plan, now) => Ok(None),
+            Some(other) => Err(change_under_other_name(plan, other)),
+            None => Ok(None),
+        };
+    }
+    if keeps_one_of(plan, now) {
+        return Ok(None);
     }
 
-    /// Judges this plan by the cluster's `recorded` name. Returns a warning if a person must confirm the plan.
-    ///
-    /// `now` is the cluster as it is now. If this plan continues an apply, it may have the file's members already.
-    pub(crate) fn check_name(
-        &self,
-        now: &Observation,
-        recorded: RecordedName<'_>,
-    ) -> Result<Option<Finding>, Finding> {
-        if !self.depends_on_name() {
-            return Ok(None);
-        }
-        if let Ok(Some(name)) = recorded {
-            return match self.other_name(Some(name)) {
-                Some(PLACEHOLDER_NAME) if self.has_most_members_of(now) => Ok(None),
-                Some(other) => Err(self.change_under_other_name(other)),
-                None => Ok(None),
-            };
-        }
-        if self.keeps_one_of(now) {
-            return Ok(None);
-        }
-
-        let members = now.members.iter().map(located);
-        if let Some(why) = self.why_name_cannot_be_recorded(now, recorded) {
-            let warning = Code::NameCannotBeRecorded
-                .warning("this plan keeps no member, and no recorded name shows that the file is for this cluster")
-                .details(members)
-                .detail(format!("the name cannot be recorded now: {}", why.as_str()))
-                .help(HintPremise::Mistake.say("if this file is a copy, correct its endpoints and `cluster.id`"));
-            return Ok(Some(warning));
-        }
-
-        Err(Code::NameNotRecorded
-            .refusal("this plan keeps no member, and the cluster has not recorded its name yet")
+    let members = now.members.iter().map(located);
+    if let Some(why) = why_name_cannot_be_recorded(plan, now, recorded) {
+        let warning = Code::NameCannotBeRecorded
+            .warning("this plan keeps no member, and no recorded name shows that the file is for this cluster")
             .details(members)
-            .help(HintPremise::Mistake.say("if this file is a copy, correct its endpoints and `cluster.id`"))
-            .help(HintPremise::Confirmed.say("if these are the members to change, first apply the file as it was before your edit, which records the name").asks(HintTask::RecordName).asks(HintTask::Apply)))
+            .detail(format!("the name cannot be recorded now: {}", why.as_str()))
+            .help(HintPremise::Mistake.say("if this file is a copy, correct its endpoints and `cluster.id`"));
+        return Ok(Some(warning));
     }
 
-    /// Whether the file has a peer URL of a member of `live` that no step removes.
-    pub(crate) fn keeps_one_of(&self, live: &Observation) -> bool {
-        let is_removed = |member: &LiveMember| {
-            let mut steps = self.steps.iter().filter(|step| step.member_id == Some(member.id));
-            steps.any(|step| matches!(step.op(), Op::Remove))
-        };
-        live.members
-            .iter()
-            .filter(|member| !is_removed(member))
-            .any(|member| self.topology.members.iter().any(|entry| stays(member, entry)))
+    Err(Code::NameNotRecorded
+        .refusal("this plan keeps no member, and the cluster has not recorded its name yet")
+        .details(members)
+        .help(HintPremise::Mistake.say("if this file is a copy, correct its endpoints and `cluster.id`"))
+        .help(HintPremise::Confirmed.say("if these are the members to change, first apply the file as it was before your edit, which records the name").asks(HintTask::RecordName).asks(HintTask::Apply)))
+}
+
+/// Whether the file has a peer URL of a member of `live` that no step removes.
+pub(crate) fn keeps_one_of(plan: &Plan, live: &Observation) -> bool {
+    let is_removed = |member: &LiveMember| {
+        let mut steps = plan.steps.iter().filter(|step| step.member_id == Some(member.id));
+        steps.any(|step| matches!(step.op(), Op::Remove))
+    };
+    live.members
+        .iter()
+        .filter(|member| !is_removed(member))
+        .any(|member| plan.topology.members.iter().any(|entry| stays(member, entry)))
+}
+
+/// Whether the file has more than half of the members of `live`, which no copy for another cluster has.
+fn has_most_members_of(plan: &Plan, live: &Observation) -> bool {
+    let has_entry = |it: &&LiveMember| plan.topology.members.iter().any(|own| stays(it, own));
+    2 * live.members.iter().filter(has_entry).count() > live.members.len()
+}
+
+/// Whether a member stays at one of its peer URLs, and is not among the `replaced`. A member with the same name at
+/// another address does not count, because a copied file often keeps the members' names.
+pub(crate) fn keeps_a_member(plan: &Plan, replaced: &BTreeSet<Name>) -> bool {
+    let mut entries = plan.topology.members.iter().filter(|it| !replaced.contains(&it.name));
+    entries.any(|entry| plan.base.members.iter().any(|member| stays(member, entry)))
+}
+
+/// Returns the `recorded` name if it differs from the file's.
+pub(crate) fn other_name<'n>(plan: &Plan, recorded: Option<&'n str>) -> Option<&'n str> {
+    recorded.filter(|name| *name != plan.topology.cluster.name)
+}
+
+/// Refuses this plan, which keeps no member, if the cluster has `recorded` a different name.
+pub(crate) fn require_same_name(plan: &Plan, recorded: Option<&str>) -> Result<(), Finding> {
+    let Some(recorded) = other_name(plan, recorded) else { return Ok(()) };
+    let wanted = &plan.topology.cluster.name;
+    let reason = if keeps_a_member(plan, &BTreeSet::new()) {
+        "this plan would keep none of its members"
+    } else {
+        "the file has none of its peer URLs"
+    };
+    Err(Code::ClusterNameMismatch
+        .refusal(format!("the cluster that answers is `{recorded}`, not `{wanted}`"))
+        .detail(reason)
+        .details(plan.base.members.iter().map(located))
+        .help(Hint::correct_endpoints())
+        .help(format!(
+            "to rename `{recorded}`, apply the rename by itself: change only `cluster.name` in its current file"
+        )))
+}
+
+/// Warns that `apply` replaces the `recorded` name.
+pub(crate) fn rename_warning(plan: &Plan, recorded: Option<&str>) -> Option<Finding> {
+    let recorded = other_name(plan, recorded).filter(|_| sets_name(plan))?;
+    let wanted = &plan.topology.cluster.name;
+    let message = format!("`apply` renames the cluster from `{recorded}` to `{wanted}`");
+    Some(Code::ClusterIsRenamed.warning(message).help(Hint::correct_endpoints()))
+}
+
+/// Puts the file's name into a record. A plan that does not set the name only adds a first one, from a file that
+/// has a member of the cluster.
+pub(crate) fn put_name_into(plan: &Plan, record: &mut SettingsRecord) {
+    // `doctor` advises a file from `adopt` for one repair. Its name would lock the operator's real file out.
+    let may_be_repair = plan.needs_run() && plan.purpose() != PlanPurpose::Bootstrap;
+    if may_be_repair && plan.topology.cluster.name == PLACEHOLDER_NAME {
+        return;
     }
 
-    /// Whether the file has more than half of the members of `live`, which no copy for another cluster has.
-    fn has_most_members_of(&self, live: &Observation) -> bool {
-        let has_entry = |it: &&LiveMember| self.topology.members.iter().any(|own| stays(it, own));
-        2 * live.members.iter().filter(has_entry).count() > live.members.len()
+    let is_first = record.cluster_name.is_none() && keeps_a_member(plan, &BTreeSet::new());
+    if is_first || sets_name(plan) {
+        record.cluster_name = Some(plan.topology.cluster.name.clone());
     }
+}
 
-    /// Whether a member stays at one of its peer URLs, and is not among the `replaced`. A member with the same name at
-    /// another address does not count, because a copied file often keeps the members' names.
-    pub(crate) fn keeps_a_member(&self, replaced: &BTreeSet<Name>) -> bool {
-        let mut entries = self.topology.members.iter().filter(|it| !replaced.contains(&it.name));
-        entries.any(|entry| self.base.members.iter().any(|member| stays(member, entry)))
+/// Whether this plan replaces a recorded name. Upkeep does not, because it leaves the file out. A restore does,
+/// because its data may come from a different cluster.
+fn sets_name(plan: &Plan) -> bool {
+    match plan.purpose() {
+        PlanPurpose::Change => !plan.leaves_file_out(),
+        PlanPurpose::Bootstrap => true,
+        PlanPurpose::Recovery | PlanPurpose::RollBack => plan.has_step(Op::replaces_cluster),
+        PlanPurpose::Upkeep | PlanPurpose::Renewal | PlanPurpose::Destroy => false,
     }
+}
 
-    /// Returns the `recorded` name if it differs from the file's.
-    pub(crate) fn other_name<'n>(&self, recorded: Option<&'n str>) -> Option<&'n str> {
-        recorded.filter(|name| *name != self.topology.cluster.name)
+fn change_under_other_name(plan: &Plan, recorded: &str) -> Finding {
+    let wanted = &plan.topology.cluster.name;
+    Code::ClusterNameMismatch
+        .refusal(format!("the cluster that answers is `{recorded}`, not `{wanted}`"))
+        .detail("a cluster is renamed only by an apply that changes nothing else")
+        .help(Hint::correct_endpoints())
+        .help(format!(
+            "if this file is for `{recorded}`, set `cluster.name` back to that, and rename the cluster after this change"
+        ))
+}
+
+/// Returns what keeps an apply without steps from recording the name: it needs the record, and a healthy cluster.
+fn why_name_cannot_be_recorded(
+    plan: &Plan,
+    now: &Observation,
+    recorded: RecordedName<'_>,
+) -> Option<Text> {
+    if let Some(trouble) = troubles(now).into_iter().next() {
+        return Some(trouble.message);
     }
-
-    /// Refuses this plan, which keeps no member, if the cluster has `recorded` a different name.
-    pub(crate) fn require_same_name(&self, recorded: Option<&str>) -> Result<(), Finding> {
-        let Some(recorded) = self.other_name(recorded) else { return Ok(()) };
-        let wanted = &self.topology.cluster.name;
-        let reason = if self.keeps_a_member(&BTreeSet::new()) {
-            "this plan would keep none of its members"
-        } else {
-            "the file has none of its peer URLs"
-        };
-        Err(Code::ClusterNameMismatch
-            .refusal(format!("the cluster that answers is `{recorded}`, not `{wanted}`"))
-            .detail(reason)
-            .details(self.base.members.iter().map(located))
-            .help(Hint::correct_endpoints())
-            .help(format!(
-                "to rename `{recorded}`, apply the rename by itself: change only `cluster.name` in its current file"
-            )))
+    let is_down = |it: &&LiveMember| !matches!(it.health, Health::Healthy | Health::Behind);
+    if let Some(member) = now.members.iter().find(is_down) {
+        return Some(format!("{member} is not healthy").into());
     }
-
-    /// Warns that `apply` replaces the `recorded` name.
-    pub(crate) fn rename_warning(&self, recorded: Option<&str>) -> Option<Finding> {
-        let recorded = self.other_name(recorded).filter(|_| self.sets_name())?;
-        let wanted = &self.topology.cluster.name;
-        let message = format!("`apply` renames the cluster from `{recorded}` to `{wanted}`");
-        Some(Code::ClusterIsRenamed.warning(message).help(Hint::correct_endpoints()))
+    if plan.requires.divergence.is_some() {
+        return Some("the members have different data".into());
     }
-
-    /// Puts the file's name into a record. A plan that does not set the name only adds a first one, from a file that
-    /// has a member of the cluster.
-    pub(crate) fn record_name(&self, record: &mut SettingsRecord) {
-        // `doctor` advises a file from `adopt` for one repair. Its name would lock the operator's real file out.
-        let may_be_repair = self.needs_run() && self.purpose() != PlanPurpose::Bootstrap;
-        if may_be_repair && self.topology.cluster.name == PLACEHOLDER_NAME {
-            return;
-        }
-
-        let is_first = record.cluster_name.is_none() && self.keeps_a_member(&BTreeSet::new());
-        if is_first || self.sets_name() {
-            record.cluster_name = Some(self.topology.cluster.name.clone());
-        }
-    }
-
-    /// Whether this plan replaces a recorded name. Upkeep does not, because it leaves the file out. A restore does,
-    /// because its data may come from a different cluster.
-    fn sets_name(&self) -> bool {
-        match self.purpose() {
-            PlanPurpose::Change => !self.leaves_file_out(),
-            PlanPurpose::Bootstrap => true,
-            PlanPurpose::Recovery | PlanPurpose::RollBack => self.has_step(Op::replaces_cluster),
-            PlanPurpose::Upkeep | PlanPurpose::Renewal | PlanPurpose::Destroy => false,
-        }
-    }
-
-    fn change_under_other_name(&self, recorded: &str) -> Finding {
-        let wanted = &self.topology.cluster.name;
-        Code::ClusterNameMismatch
-            .refusal(format!("the cluster that answers is `{recorded}`, not `{wanted}`"))
-            .detail("a cluster is renamed only by an apply that changes nothing else")
-            .help(Hint::correct_endpoints())
-            .help(format!(
-                "if this file is for `{recorded}`, set `cluster.name` back to that, and rename the cluster after this change"
-            ))
-    }
-
-    /// Returns what keeps an apply without steps from recording the name: it needs the record, and a healthy cluster.
-    fn why_name_cannot_be_recorded(
-        &self,
-        now: &Observation,
-        recorded: RecordedName<'_>,
-    ) -> Option<Text> {
-        if let Some(trouble) = troubles(now).into_iter().next() {
-            return Some(trouble.message);
-        }
-        let is_down = |it: &&LiveMember| !matches!(it.health, Health::Healthy | Health::Behind);
-        if let Some(member) = now.members.iter().find(is_down) {
-            return Some(format!("{member} is not healthy").into());
-        }
-        if self.requires.divergence.is_some() {
-            return Some("the members have different data".into());
-        }
-        recorded.is_err().then(|| "the keys under `etcdplan/` cannot be read".into())
-    }
+    recorded.is_err().then(|| "the keys under `etcdplan/` cannot be read".into())
 }
 
 /// Whether an entry has one of a member's peer URLs, or gives it another one in place, at the same client URL.
@@ -216,9 +214,12 @@ mod tests {
         for name in ["named", "stopped-api-server"] {
             let path = format!("tests/released/4c11215b/plans/{name}.json");
             let plan = Plan::from_json(&std::fs::read_to_string(path).unwrap()).unwrap();
-            assert!(plan.steps.is_empty() && plan.depends_on_name(), "{name}");
-            assert_eq!(plan.check_name(&plan.base, Ok(Some("bed"))), Ok(None));
-            assert_eq!(plan.check_name(&plan.base, Ok(Some("prod"))).unwrap_err().code, "E0549");
+            assert!(plan.steps.is_empty() && depends_on_name(&plan), "{name}");
+            assert_eq!(check_recorded_name(&plan, &plan.base, Ok(Some("bed"))), Ok(None));
+            assert_eq!(
+                check_recorded_name(&plan, &plan.base, Ok(Some("prod"))).unwrap_err().code,
+                "E0549"
+            );
         }
     }
 }

@@ -42,7 +42,7 @@ impl FinishedWork<'_> {
             else {
                 continue;
             };
-            let facts = self.hosts.and_then(|hosts| hosts.sites.of_job(&job)?.facts().ok());
+            let facts = self.hosts.and_then(|hosts| job.site(&hosts.sites)?.facts().ok());
             if self.has_left(&job) {
                 let data = self.data(&job, facts, data_directory(&job));
                 let parts: Vec<_> = data

@@ -13,51 +13,55 @@ use crate::model::evidence::remains::RecoveryEvidence;
 use crate::model::topology::Topology;
 use crate::plan::{Plan, Step};
 
-impl Plan {
-    /// Refuses to promote a learner that runs a later minor version than the `cluster` and the file.
-    pub(crate) fn check_promotion(
-        &self,
-        cluster: &ClusterModel,
-        learner: &Name,
-    ) -> Option<Finding> {
-        self.check_running(cluster, learner, self.topology.cluster.version)
+/// Refuses to promote a learner that runs a later minor version than the `cluster` and the file.
+pub(crate) fn check_promotion(
+    plan: &Plan,
+    cluster: &ClusterModel,
+    learner: &Name,
+) -> Option<Finding> {
+    check_running(plan, cluster, learner, plan.topology.cluster.version)
+}
+
+/// Refuses to continue if the `start` step has brought its member up with a later minor version than it may. Only
+/// this shows the version of a host that the driver cannot read.
+pub(crate) fn check_version_of_started(
+    plan: &Plan,
+    cluster: &ClusterModel,
+    start: &Step,
+) -> Option<Finding> {
+    check_running(plan, cluster, &start.action.member, Some(plan.version_limit(start)?))
+}
+
+/// Checks the promotions of the learners that already run.
+pub(crate) fn check_promotions(plan: &Plan) -> Vec<Finding> {
+    let promotions = plan.steps.iter().zip(&plan.stages).filter(|(it, _)| it.op() == &Op::Promote);
+    promotions
+        .filter_map(|(step, before)| check_promotion(plan, before, &step.action.member))
+        .collect()
+}
+
+/// Refuses a member that runs a later minor version than is `allowed`, while another member is still older.
+fn check_running(
+    plan: &Plan,
+    cluster: &ClusterModel,
+    member: &Name,
+    allowed: Option<Version>,
+) -> Option<Finding> {
+    let runs = cluster.members.get(member)?.version?;
+    let oldest = cluster.members.values().filter_map(|other| other.version).min();
+    let limit = oldest.max(allowed)?;
+    if !limit.is_minor_before(runs) {
+        return None;
     }
 
-    /// Refuses to continue if the `start` step has brought its member up with a later minor version than it may. Only
-    /// this shows the version of a host that the driver cannot read.
-    pub(crate) fn check_started(&self, cluster: &ClusterModel, start: &Step) -> Option<Finding> {
-        self.check_running(cluster, &start.action.member, Some(self.version_limit(start)?))
-    }
-
-    /// Checks the promotions of the learners that already run.
-    pub(crate) fn check_promotions(&self) -> Vec<Finding> {
-        let promotions =
-            self.steps.iter().zip(&self.stages).filter(|(it, _)| it.op() == &Op::Promote);
-        promotions
-            .filter_map(|(step, before)| self.check_promotion(before, &step.action.member))
-            .collect()
-    }
-
-    /// Refuses a member that runs a later minor version than is `allowed`, while another member is still older.
-    fn check_running(
-        &self,
-        cluster: &ClusterModel,
-        member: &Name,
-        allowed: Option<Version>,
-    ) -> Option<Finding> {
-        let runs = cluster.members.get(member)?.version?;
-        let oldest = cluster.members.values().filter_map(|other| other.version).min();
-        let limit = oldest.max(allowed)?;
-        if !limit.is_minor_before(runs) {
-            return None;
-        }
-
-        let (host, minor) = (self.topology.member(member)?.address(), minor_of(limit));
-        let help = HintTask::Install(limit.minor).say(format!(
+    let (host, minor) = (plan.topology.member(member)?.address(), minor_of(limit));
+    let help = HintTask::Install(limit.minor)
+        .say(format!(
             "install etcd {minor} on `{host}`, restart etcd there, and run the same command again"
-        )).asks(HintTask::Restart).about([host]);
-        Some(refusal(&format!("{member} runs etcd {runs}"), runs, limit, help))
-    }
+        ))
+        .asks(HintTask::Restart)
+        .about([host]);
+    Some(refusal(&format!("{member} runs etcd {runs}"), runs, limit, help))
 }
 
 /// Refuses a start on a `host` whose `installed` etcd is a later minor version than the `limit`.

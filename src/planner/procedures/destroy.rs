@@ -147,23 +147,21 @@ fn on_disks(
     Ok(members)
 }
 
-impl Plan {
-    /// Returns an error that names the members whose stop has `failed`, if there are any and this plan destroys its
-    /// cluster.
-    pub(crate) fn not_destroyed<'p>(
-        &self,
-        failed: impl Iterator<Item = &'p Name>,
-    ) -> Option<Finding> {
-        let entries = failed.filter_map(|name| self.topology.member(name));
-        let finding = Code::DestroyIncomplete
-            .error(format!("`{}` is not destroyed yet", self.topology.cluster.name))
-            .details(entries.map(|entry| {
-                format!(
-                    "{} on `{}` may still be running, or may start again",
-                    entry.name,
-                    entry.address()
-                )
-            }));
-        (self.purpose() == PlanPurpose::Destroy && !finding.details.is_empty()).then_some(finding)
-    }
+/// Returns an error that names the members whose stop has `failed`, if there are any and this plan destroys its
+/// cluster.
+pub(crate) fn not_destroyed<'p>(
+    plan: &Plan,
+    failed: impl Iterator<Item = &'p Name>,
+) -> Option<Finding> {
+    let entries = failed.filter_map(|name| plan.topology.member(name));
+    let finding = Code::DestroyIncomplete
+        .error(format!("`{}` is not destroyed yet", plan.topology.cluster.name))
+        .details(entries.map(|entry| {
+            format!(
+                "{} on `{}` may still be running, or may start again",
+                entry.name,
+                entry.address()
+            )
+        }));
+    (plan.purpose() == PlanPurpose::Destroy && !finding.details.is_empty()).then_some(finding)
 }

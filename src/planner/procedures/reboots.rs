@@ -181,12 +181,10 @@ fn continuation(plan: &Plan, earlier: &Reboots) -> Option<Finding> {
     (!lines.is_empty()).then(|| warning.details(lines))
 }
 
-impl Plan {
-    /// Returns the plan reduced to the steps whose hosts are checked while planning.
-    pub(crate) fn left_to_check(&self, recording: &Recording) -> Self {
-        if self.is_recovery() || self.purpose() == PlanPurpose::Destroy {
-            return self.clone();
-        }
-        self.rest(&recording.live).without_begun_reboots(&recording.evidence.reboots())
+/// Returns the plan reduced to the steps whose hosts are checked while planning.
+pub(crate) fn left_to_check(plan: &Plan, recording: &Recording) -> Plan {
+    if plan.is_recovery() || plan.purpose() == PlanPurpose::Destroy {
+        return plan.clone();
     }
+    plan.rest(&recording.live).without_begun_reboots(&recording.evidence.reboots())
 }

@@ -9,7 +9,7 @@
 //! | a membership call | the member list |
 //! | `start` | the member is healthy, in a new [`ProcessOrigin`] |
 //! | `restart` | the member is healthy, in a [`ProcessOrigin`] that this plan started: `done/restarts.rs` |
-//! | `restart`, before this run | the intent and the member's process: `done/earlier_restarts.rs` |
+//! | `restart`, before this run | the intent and the member's process: `model/record/earlier_restarts.rs` |
 //! | `restart`, for unrecorded settings | or the process already has them: `apply/session/skipped_restarts.rs` |
 //! | a reboot | the member is healthy, and the run has seen a new boot: `apply/session/reboot.rs` |
 //! | `disarm` | the alarm is gone |
@@ -18,7 +18,7 @@
 //! | `compact`, `defragment` | the size of the database: `done/upkeep.rs` |
 //! | any other | a driver or person has reported it, and nothing in the cluster contradicts that |
 
-pub(crate) mod earlier_restarts;
+pub(crate) mod compare_processes;
 pub(crate) mod restarts;
 mod upkeep;
 

@@ -12,6 +12,6 @@
 pub(crate) mod cluster_id_and_members;
 pub(crate) mod disks;
 pub(crate) mod health;
-mod later_apply;
+pub(crate) mod later_apply;
 pub(crate) mod prepare_hook;
 pub(crate) mod settings;

@@ -6,15 +6,15 @@ use crate::model::cluster::member::{Health, Name, Role};
 use crate::model::cluster::observation::LiveMember;
 use crate::model::cluster::op::Op;
 use crate::model::evidence::recording::Recording;
+use crate::model::record::earlier_restarts::{PlainRestart, ProcessComparison};
 use crate::model::record::intent::Intent;
 use crate::model::record::pending::{
     BegunMove, CleanUp, PendingRestart, PendingWork, RestartCause, RestartState,
 };
+use crate::model::record::remaining::RecordedStep;
 use crate::model::topology::{DataPolicy, Topology};
 use crate::plan::diff::pair::{as_member, fits};
-use crate::planner::progress::done::earlier_restarts::{PlainRestart, ProcessComparison};
 use crate::planner::progress::done::restarts::has_expired;
-use crate::planner::progress::remaining::RecordedStep;
 
 /// `seen` compares the members' processes with the `file`.
 pub(crate) fn still_pending(

@@ -8,6 +8,7 @@ use crate::model::evidence::hosts::MemberSite;
 use crate::model::record::intent::Intent;
 use crate::model::topology::{MemberSpec, TopologyFile};
 use crate::planner::way_back::reach::{BegunStarts, ChangeReach};
+use crate::planner::way_back::way_back_from;
 use crate::planner::way_back::{StoppedChange, UndoTask, WayBack};
 
 impl UnfinishedWork {
@@ -24,13 +25,16 @@ impl UnfinishedWork {
 
         let moving = self.moving_member();
         let old_host = moving.and_then(|member| self.sites.facts_of_member(member.id));
-        let way = intent.way_back(StoppedChange {
-            live,
-            reach: &self.reach(intent, live),
-            has_quorum: true,
-            has_install_hook: self.file.iter().any(|it| it.can_install()),
-            has_copied_data: old_host.is_some_and(|facts| facts.data.owner.is_none()),
-        })?;
+        let way = way_back_from(
+            intent,
+            StoppedChange {
+                live,
+                reach: &self.reach(intent, live),
+                has_quorum: true,
+                has_install_hook: self.file.iter().any(|it| it.can_install()),
+                has_copied_data: old_host.is_some_and(|facts| facts.data.owner.is_none()),
+            },
+        )?;
 
         let mut hint = self.checked_way_back(intent, way)?;
         if let (Some(member), None) = (moving, old_host) {

@@ -11,10 +11,10 @@ use crate::model::cluster::op::Op;
 use crate::model::evidence::hosts::MemberSites;
 use crate::model::evidence::recording::{Evidence, Recording};
 use crate::model::record::intent::Intent;
+use crate::model::record::remaining::RecordedStep;
 use crate::model::topology::TopologyFile;
 use crate::plan::Plan;
 use crate::planner::advice::HintChecker;
-use crate::planner::progress::remaining::RecordedStep;
 use crate::planner::request::PlanRequest;
 
 impl UnfinishedWork {

@@ -11,6 +11,7 @@
 use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 
+use etcdplan::internal::as_checked;
 use etcdplan::internal::{
     HostSection, Job, Plan, PlanPurpose, Provision, Report, TlsWrite, printed_report,
 };
@@ -51,7 +52,7 @@ impl PrintedPlan {
         if plan.topology.install.is_some() {
             let is_recovery =
                 matches!(plan.purpose(), PlanPurpose::Recovery | PlanPurpose::RollBack);
-            let shown = plan.as_checked(Vec::new(), hosts.filter(|_| is_recovery));
+            let shown = as_checked(plan, Vec::new(), hosts.filter(|_| is_recovery));
             self.0.get_or_init(|| printed_report(&shown));
         }
     }

@@ -1,5 +1,6 @@
 //! Everyone sees the same unfinished work, and a colleague finishes it with the command that `status --hosts` prints.
 
+use etcdplan::internal::with_keys;
 use etcdplan::internal::{
     Etcd as _, Finding, Hint, HintFlag, HintSubcommand, HostEvidence, LocalRun, RemedyPlanInput,
     Severity, TopologyFile, UnfinishedApply, UnfinishedWork, look,
@@ -92,7 +93,7 @@ impl Life {
                 ..UnfinishedWork::default()
             };
             work.evidence.databases = cluster.databases();
-            work.with_keys(&cluster).await
+            with_keys(work, &cluster).await
         }))?;
 
         let local_run = self.journals.last_action.as_ref().map(|action| LocalRun {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
+use etcdplan::internal::wipes_of_unseen_data;
 use etcdplan::internal::{
     ApiReadiness, ApiServer, BootId, ClusterId, Disk, DiskInspections, DiskState, EtcdStarter,
     Finding, Flaw, Health, Hint, HintFlag, HintMembers, HintPremise, HintTask, Hook, HookCall,
@@ -625,7 +626,7 @@ impl HostOperations for Machines {
         if plan.purpose() == PlanPurpose::Bootstrap {
             facts.disks = Some(self.inspect_disks(&plan.topology).await);
         }
-        for wipe in plan.wipes_of_unseen_data() {
+        for wipe in wipes_of_unseen_data(plan) {
             facts.old_data.push((wipe.clone(), self.old_data(&wipe).await));
         }
         for job in Job::all(plan) {

@@ -61,7 +61,7 @@ impl SshDriver {
         say: &mut Say<'_>,
     ) -> Result<(), Finding> {
         // Rename only data that the operator was told about before the first step. The script checks the owner again.
-        let found = self.gathered.hosts.facts_of(start);
+        let found = start.facts(&self.gathered.hosts);
         let Some(owner) = found.and_then(|found| found.data.owner) else { return Ok(()) };
         let Some(job) = start.put_aside_removed(owner, live) else { return Ok(()) };
 
@@ -111,7 +111,7 @@ impl SshDriver {
         let matches = |facts: &HostFacts| {
             facts.running().is_some() && verify_start::compare(restart, facts.clone()).is_ok()
         };
-        if !self.gathered.hosts.facts_of(restart).is_some_and(matches) {
+        if !restart.facts(&self.gathered.hosts).is_some_and(matches) {
             return false;
         }
 
@@ -131,7 +131,7 @@ impl SshDriver {
     }
 
     pub(in crate::live::drivers) fn data_directory(&self, job: &Job) -> Option<String> {
-        Some(self.gathered.hosts.facts_of(job)?.data.path.clone())
+        Some(job.facts(&self.gathered.hosts)?.data.path.clone())
     }
 
     /// Returns the output of a read-only script, but only if a systemd unit runs the job's etcd without a container.
@@ -140,7 +140,7 @@ impl SshDriver {
         job: &Job,
         script: &Script,
     ) -> Option<String> {
-        self.gathered.hosts.facts_of(job)?.supervisor.plain_unit()?;
+        job.facts(&self.gathered.hosts)?.supervisor.plain_unit()?;
         self.read_output(script).await
     }
 
@@ -194,7 +194,7 @@ impl SshDriver {
     /// Awaits `script`, and meanwhile probes the host of the next rolling restart to fill the cache. That restart
     /// evaluates the answers itself, and asks again if they have expired.
     async fn while_checking_next_host<T>(&self, job: &Job, script: impl Future<Output = T>) -> T {
-        let machine = |job| self.gathered.hosts.facts_of(job).map(|facts| &facts.machine);
+        let machine = |job: &Job| job.facts(&self.gathered.hosts).map(|facts| &facts.machine);
         let next = job.approval.next_restart.as_deref();
         let Some(next) = next.filter(|next| job.op().restarts() && machine(next) != machine(job))
         else {

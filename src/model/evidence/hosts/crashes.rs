@@ -85,6 +85,17 @@ impl CrashHistory {
 
         Some(CrashLoop { count: recent.len(), first: *recent.first()?, last })
     }
+
+    /// Records a crash, which ends the uptime of the current process.
+    pub(crate) fn add_crash(&mut self, seconds_ago: u64, exit: ExitReason) {
+        let started_ago = self.uptime_seconds.take();
+        let uptime_seconds = started_ago.map(|started| started.saturating_sub(seconds_ago));
+        self.crashes.push(Crash { seconds_ago, uptime_seconds, exit });
+    }
+
+    pub(crate) fn keep_last(&mut self, count: usize) {
+        self.crashes.drain(..self.crashes.len().saturating_sub(count));
+    }
 }
 
 impl Crash {

@@ -6,6 +6,7 @@ use crate::model::evidence::hosts::{HostFacts, MemberSites};
 use crate::plan::Plan;
 use crate::plan::job::Job;
 use crate::plan::purpose::PlanPurpose;
+use crate::planner::host_readiness::delete_or_rename_data::renames_unseen_data_of;
 use crate::planner::host_readiness::delete_or_rename_data::{ObstacleToKeeping, WhyUnverified};
 use crate::planner::host_readiness::preflight::{PreflightChecker, moves};
 use crate::planner::host_readiness::start_obstacles::shortages_for_new_member;
@@ -31,7 +32,7 @@ impl PreflightChecker<'_> {
         self.jobs.iter().find_map(|job| {
             let old = job.live.as_ref()?;
             let is_kept = match job.op() {
-                Op::Wipe { .. } => self.plan.renames_unseen_data_of(old.id),
+                Op::Wipe { .. } => renames_unseen_data_of(self.plan, old.id),
                 op => matches!(op, Op::PutAside { .. }),
             };
             let obstacle = is_kept.then(|| self.lack_of_room(job, start))??;

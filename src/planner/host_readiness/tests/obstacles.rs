@@ -12,6 +12,7 @@ use crate::model::evidence::hosts::{
     Supervisor, WalOwner,
 };
 use crate::model::topology::SettingsPolicy;
+use crate::planner::draft::as_checked;
 use crate::planner::host_readiness::tests::fixture::{Bed, FILE, codes};
 use crate::planner::make::make;
 use crate::planner::request::{PlanRequest, PlanTask};
@@ -224,9 +225,9 @@ fn apply_warns_of_a_dead_host_once() {
     let silence = |cause: &str| Finding::error("E0510", "it does not answer").detail(cause);
 
     bed.hosts.0[2].probe = Err(silence("Connection timed out")).into();
-    let saved = bed.plan().as_checked(bed.review().findings, None);
+    let saved = as_checked(&bed.plan(), bed.review().findings, None);
     bed.hosts.0[2].probe = Err(silence("No route to host")).into();
-    let shown = saved.as_checked(bed.review().findings, None);
+    let shown = as_checked(&saved, bed.review().findings, None);
 
     let warnings: Vec<_> = shown.findings.iter().filter(|it| it.code == "W0510").collect();
     let [warning] = warnings[..] else { panic!("{warnings:?}") };

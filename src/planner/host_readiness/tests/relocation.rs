@@ -5,6 +5,7 @@ use crate::model::evidence::given_settings::GivenSettings;
 use crate::model::evidence::hosts::{
     DataDirectory, DataState, FileSystem, HostFacts, LocationField, LocationMismatch, Relocation,
 };
+use crate::planner::host_readiness::delete_or_rename_data::relocated_by;
 
 /// The file has `/new` for the data of m3.
 fn relocated() -> Bed {
@@ -32,7 +33,7 @@ fn only_a_replacement_moves_a_member_to_another_directory() {
 
     (bed.requests.restart, bed.requests.replace) = ([].into(), ["m3".into()].into());
     let moved = plan(&bed);
-    assert!(moved.applyable && moved.steps.iter().any(|step| moved.relocated_by(step).is_some()));
+    assert!(moved.applyable && moved.steps.iter().any(|step| relocated_by(&moved, step).is_some()));
     assert!(bed.written().contains(&"ETCD_DATA_DIR=/new".to_owned()));
     bed.host(3).relocation.as_mut().unwrap().destination.data.state = DataState::WithoutLog;
     bed.assert_finds("already etcd data in `/new`");

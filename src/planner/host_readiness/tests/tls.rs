@@ -16,6 +16,7 @@ use crate::planner::host_readiness::preflight::review;
 use crate::planner::likely_mistakes::weaker_tls;
 use crate::planner::make::make;
 use crate::planner::request::{ChangeRequest, PlanRequest, PlanTask};
+use crate::planner::saved_plan::check_safe_now;
 
 const CA: &str = "ETCD_TRUSTED_CA_FILE";
 const LISTENERS: &str = "ETCD_LISTEN_CLIENT_URLS";
@@ -244,9 +245,9 @@ fn a_saved_plan_without_the_consent_is_refused() {
     (bed.topology.driver.kind, bed.topology.policy.allow_weaker_tls) = (DriverKind::Exec, true);
     bed.ask_for(CA, "");
     let mut plan = planned(&bed, &bed.live.clone().into());
-    assert!(plan.check_safe_now().is_ok());
+    assert!(check_safe_now(&plan).is_ok());
     plan.requires.weaker_tls = false;
-    assert_eq!(codes(&plan.check_safe_now().unwrap_err()), "E0347 E0347 E0347");
+    assert_eq!(codes(&check_safe_now(&plan).unwrap_err()), "E0347 E0347 E0347");
 }
 
 #[test]

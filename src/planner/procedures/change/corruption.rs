@@ -52,10 +52,8 @@ fn first_chance(steps: &[Step], plan: &Plan, former: &BTreeSet<MemberId>) -> Opt
     })
 }
 
-impl Plan {
-    /// Whether the plan has a step that disarms the CORRUPT alarm. Otherwise, a removal disarms the alarms of its
-    /// member.
-    pub(crate) fn disarms_corruption(&self) -> bool {
-        self.has_step(|op| *op == Op::Disarm { alarm: AlarmKind::Corrupt })
-    }
+/// Whether the plan has a step that disarms the CORRUPT alarm. Otherwise, a removal disarms the alarms of its
+/// member.
+pub(crate) fn disarms_corruption(plan: &Plan) -> bool {
+    plan.has_step(|op| *op == Op::Disarm { alarm: AlarmKind::Corrupt })
 }

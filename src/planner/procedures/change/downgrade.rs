@@ -8,7 +8,6 @@ use petgraph::algo::has_path_connecting;
 
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{HintPremise, HintTask};
-use crate::base::version::Version;
 use crate::model::cluster::observation::{Disturbance, Observation};
 use crate::model::cluster::op::Op;
 use crate::model::evidence::installs::InstallRecords;
@@ -170,25 +169,4 @@ pub(super) fn insert(steps: &mut Vec<Step>, plan: &Plan, first: &Op, untried: &I
     };
 
     splice(steps, at, step, OrderingReasons { after_previous: why, before_next: reason });
-}
-
-impl Plan {
-    /// Returns the target version, if a step restarts a member with an earlier minor version than it runs now.
-    pub(crate) fn downgrade(&self) -> Option<Version> {
-        self.steps.iter().find_map(|step| {
-            let Op::Restart { version, .. } = step.op() else { return None };
-            let runs = self.member(step.member_id?)?.version?;
-            version.filter(|version| version.is_minor_before(runs))
-        })
-    }
-
-    /// Whether a downgrade is enabled when the plan begins, or by one of its steps.
-    pub(crate) fn is_downgrading(&self) -> bool {
-        self.stages.iter().any(|stage| stage.disturbances.contains(&Disturbance::Downgrade))
-    }
-
-    /// Whether a step enables or cancels a downgrade.
-    pub(crate) fn controls_downgrade(&self) -> bool {
-        self.has_step(Op::controls_downgrade)
-    }
 }

@@ -15,6 +15,7 @@ use crate::model::record::intent::{BegunRecovery, Intent};
 use crate::model::topology::{MemberSpec, TopologyFile};
 use crate::plan::Plan;
 use crate::plan::diff::{Change, ChangeKind};
+use crate::planner::draft::with_finding;
 use crate::planner::procedures::recovery::restore::leave_out;
 
 /// A cluster that has a quorum, and so needs at most the members that its recovery has yet to add.
@@ -85,7 +86,7 @@ impl RecoveredCluster {
         } else {
             nothing_to_recover(foreign)
         };
-        self.left_out.iter().cloned().chain([verdict]).fold(plan, Plan::with_finding)
+        self.left_out.iter().cloned().chain([verdict]).fold(plan, with_finding)
     }
 
     /// Replaces the refusals of the ordinary plan if their hints would not work: they name flags that do not go with

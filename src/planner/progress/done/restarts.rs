@@ -6,12 +6,13 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::earlier_restarts::{PlainRestart, ProcessComparison, has_other_quota};
+use super::compare_processes::{self, has_other_quota};
 use crate::base::amount::seconds;
 use crate::model::cluster::action::Action;
 use crate::model::cluster::member::{MemberId, Name};
 use crate::model::cluster::model::{ClusterModel, is_same_start};
 use crate::model::cluster::observation::{LiveMember, Observation};
+use crate::model::record::earlier_restarts::PlainRestart;
 use crate::model::record::intent::{Intent, Restarted};
 use crate::plan::{Performer, Plan, Step};
 
@@ -34,7 +35,7 @@ impl RestartTracker {
         crashing: &BTreeSet<Name>,
     ) -> Vec<Action> {
         let mut proven = Vec::new();
-        let seen = ProcessComparison::reported(earlier, &plan.topology, observation);
+        let seen = compare_processes::as_reported(earlier, &plan.topology, observation);
         let finished = earlier.finished_restarts(observation, &seen, PlainRestart::NeedsRun);
         self.0.failed.extend(&earlier.restarted.failed);
         // While a member is down for its move, no restart can be repeated, and the move must not wait for one.

@@ -5,6 +5,7 @@ use crate::base::help::HintTask;
 use crate::model::cluster::member::{Name, Role};
 use crate::model::cluster::model::{ClusterModel, Member};
 use crate::plan::Plan;
+use crate::planner::progress::stale::disks::has_recovered;
 use crate::planner::progress::stale::disks::{after_recovery, another_recovery};
 
 /// Returns the index of the first step that is not done. Refuses the plan as stale if the member list is not what it
@@ -30,7 +31,7 @@ pub(crate) fn position_from(
     }
 
     let stale = Code::StalePlan.refusal("the member list does not match this plan");
-    if plan.has_recovered(cluster) {
+    if has_recovered(plan, cluster) {
         // A new run has done no step yet, and its first stage is the lost cluster.
         let planned = plan.stages.get(done).filter(|stage| stage.id == cluster.id);
         return Err(after_recovery(

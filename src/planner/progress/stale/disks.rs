@@ -84,11 +84,9 @@ pub fn check_disks(plan: &Plan, mut disks: BTreeMap<Name, Option<Disk>>) -> Resu
     Err(plan_again(&message))
 }
 
-impl Plan {
-    /// Whether this plan is a recovery, and `cluster` is the one that it creates.
-    pub(crate) fn has_recovered(&self, cluster: &ClusterModel) -> bool {
-        self.has_step(Op::replaces_cluster) && cluster.id == self.goal().id
-    }
+/// Whether this plan is a recovery, and `cluster` is the one that it creates.
+pub(crate) fn has_recovered(plan: &Plan, cluster: &ClusterModel) -> bool {
+    plan.has_step(Op::replaces_cluster) && cluster.id == plan.goal().id
 }
 
 /// Whether the plan is an ordinary change, which has no disks to compare: the host checks cover its data. A plan from

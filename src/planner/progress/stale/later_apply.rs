@@ -9,6 +9,7 @@ use crate::plan::Step;
 use crate::plan::purpose::PlanPurpose;
 use crate::planner::progress::Progress;
 use crate::planner::progress::done::restarts::RestartTracker;
+use crate::planner::progress::stale::disks::has_recovered;
 use crate::planner::progress::stale::disks::{after_recovery, after_replaced_recovery};
 
 impl Progress<'_> {
@@ -25,7 +26,8 @@ impl Progress<'_> {
             (None, Some(own)) => Some(finished(&format!("{} applied it", own.by.as_str()))),
             (None, None) => None,
         };
-        let Some(stale) = self.last_observation.apply_since(&plan.base, &plan.plan_id).or(finished)
+        let Some(stale) =
+            apply_since(&self.last_observation, &plan.base, &plan.plan_id).or(finished)
         else {
             return Ok(cluster);
         };
@@ -63,7 +65,7 @@ impl Progress<'_> {
 
         let has_finished_recovery =
             self.finished_at.is_some() && plan.has_step(Op::replaces_cluster);
-        Err(if plan.has_recovered(&cluster) {
+        Err(if has_recovered(plan, &cluster) {
             after_recovery(plan, stale)
         } else if has_finished_recovery {
             after_replaced_recovery(stale)
@@ -80,28 +82,30 @@ fn finished(evidence: &str) -> Finding {
         .help(HintTask::Repeat.say("plan again"))
 }
 
-impl Observation {
-    /// Returns a refusal if another apply has changed the cluster since the `planned` observation.
-    pub fn apply_since(&self, planned: &Self, plan_id: &str) -> Option<Finding> {
-        let is_continued = |last: &&LastApply| !last.finished && last.plan_id.as_str() == plan_id;
-        let last = self.last_apply.as_ref().filter(|last| !is_continued(last))?;
-        // The record of a restored cluster has an index of the old one, which the new log passes sooner or later.
-        if planned.last_apply.as_ref() == Some(last) {
-            return None;
-        }
-        // A restore resets the raft index.
-        if self.raft_index < Some(last.raft_index) {
-            return None;
-        }
-
-        // A cluster without a leader may have reported too low an index.
-        let index = planned.leader.and(planned.raft_index);
-        let index = index.or(planned.last_apply.as_ref().map(|known| known.raft_index))?;
-        (index < last.raft_index).then(|| {
-            Code::StalePlan
-                .refusal("the cluster has been changed since this plan was made")
-                .detail(format!("{} applied plan {}", last.by.as_str(), last.plan_id.as_str()))
-                .help(HintTask::Repeat.say("plan again"))
-        })
+/// Returns a refusal if another apply has changed the cluster since the `planned` observation.
+pub(crate) fn apply_since(
+    live: &Observation,
+    planned: &Observation,
+    plan_id: &str,
+) -> Option<Finding> {
+    let is_continued = |last: &&LastApply| !last.finished && last.plan_id.as_str() == plan_id;
+    let last = live.last_apply.as_ref().filter(|last| !is_continued(last))?;
+    // The record of a restored cluster has an index of the old one, which the new log passes sooner or later.
+    if planned.last_apply.as_ref() == Some(last) {
+        return None;
     }
+    // A restore resets the raft index.
+    if live.raft_index < Some(last.raft_index) {
+        return None;
+    }
+
+    // A cluster without a leader may have reported too low an index.
+    let index = planned.leader.and(planned.raft_index);
+    let index = index.or(planned.last_apply.as_ref().map(|known| known.raft_index))?;
+    (index < last.raft_index).then(|| {
+        Code::StalePlan
+            .refusal("the cluster has been changed since this plan was made")
+            .detail(format!("{} applied plan {}", last.by.as_str(), last.plan_id.as_str()))
+            .help(HintTask::Repeat.say("plan again"))
+    })
 }

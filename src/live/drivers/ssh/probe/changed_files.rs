@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::live::drivers::ssh::probe::file_times::STARTUP;
+use crate::live::drivers::ssh::probe::file_times::may_be_newer_than;
+use crate::live::drivers::ssh::probe::file_times::parse_file_times;
 use crate::live::drivers::ssh::probe::installation::Installation;
 use crate::live::drivers::ssh::probe::inventory::HostInventory;
 use crate::live::drivers::ssh::probe::parse::RawProcess;
@@ -64,7 +66,7 @@ impl HostInventory<'_> {
         let is_pending = |it: &HostDifference<'_>| matches!(it, HostDifference::Pending(_));
         facts.running().is_some()
             && facts.stored.is_some()
-            && !files.any(|file| file.times.may_be_newer_than(began))
+            && !files.any(|file| may_be_newer_than(file.times, began))
             && !facts.differences(None, &<_>::default()).iter().any(is_pending)
     }
 
@@ -76,14 +78,14 @@ impl HostInventory<'_> {
         let Installation::Unit { state, service: Some(service), .. } = own else { return false };
         let mut files = service.files.iter().filter_map(|path| self.files.fetched(path));
         state.needs_reload
-            && process.began.is_some_and(|began| files.any(|it| it.times.may_be_newer_than(began)))
+            && process.began.is_some_and(|began| files.any(|it| may_be_newer_than(it.times, began)))
     }
 }
 
 /// `began` is the start of the process, in milliseconds since 1970.
 fn changed_since(began: i64, answer: &ProbeAnswer) -> BTreeMap<String, ChangedFile> {
     let by_times = answer.parse("path", |record| {
-        let FileTimes { written, moved, inode } = FileTimes::parse(record)?;
+        let FileTimes { written, moved, inode } = parse_file_times(record)?;
         let changes = [(written.max(moved), FileChange::Written), (inode, FileChange::Inode)];
         let change = changes.into_iter().find(|(at, _)| *at > began + STARTUP).map(|(_, it)| it);
         Some((record.get("path")?.to_owned(), change))

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::live::debug_log;
+use crate::live::drivers::ssh::probe::file_times::may_be_newer_than;
 use crate::live::drivers::ssh::probe::find_supervisor_and_data::FoundMember;
 use crate::live::drivers::ssh::probe::installation::Installation;
 use crate::live::drivers::ssh::probe::inventory::HostInventory;
@@ -222,7 +223,7 @@ impl HostInventory<'_> {
         let file = self.files.get(&stored.for_flags.first()?.file)?;
         values.retain(|key, _| key.flag().is_none());
         values.extend(stored.values().into_iter().filter(|(key, _)| key.flag().is_some()));
-        (!file.times.may_be_newer_than(process.began?)).then_some(values)
+        (!may_be_newer_than(file.times, process.began?)).then_some(values)
     }
 }
 

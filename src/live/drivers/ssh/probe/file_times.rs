@@ -20,25 +20,23 @@ struct Inode {
     changed: i64,
 }
 
-impl FileTimes {
-    /// Parses the output of the shell function `path_times`.
-    pub(super) fn parse(record: &ProbeAnswer) -> Option<Self> {
-        let inodes: Vec<_> = record.all("inode").map(Inode::parse).collect::<Option<_>>()?;
-        let (pairs, _) = inodes.as_chunks();
-        let moves = pairs.iter().filter_map(|[directory, entry]| entry.moved_into(directory));
-        let file = inodes.last()?;
-        Some(Self {
-            // A copy from a host with a wrong clock may be dated in the future.
-            written: file.modified.min(file.changed),
-            moved: moves.max().unwrap_or_default(),
-            inode: file.changed,
-        })
-    }
+/// Parses the output of the shell function `path_times`.
+pub(super) fn parse_file_times(record: &ProbeAnswer) -> Option<FileTimes> {
+    let inodes: Vec<_> = record.all("inode").map(Inode::parse).collect::<Option<_>>()?;
+    let (pairs, _) = inodes.as_chunks();
+    let moves = pairs.iter().filter_map(|[directory, entry]| entry.moved_into(directory));
+    let file = inodes.last()?;
+    Some(FileTimes {
+        // A copy from a host with a wrong clock may be dated in the future.
+        written: file.modified.min(file.changed),
+        moved: moves.max().unwrap_or_default(),
+        inode: file.changed,
+    })
+}
 
-    /// Whether the content may differ from what a process has read that started at `began`.
-    pub(super) fn may_be_newer_than(self, began: i64) -> bool {
-        self.written > began || self.moved.max(self.inode) > began + STARTUP
-    }
+/// Whether the content may differ from what a process has read that started at `began`.
+pub(super) fn may_be_newer_than(times: FileTimes, began: i64) -> bool {
+    times.written > began || times.moved.max(times.inode) > began + STARTUP
 }
 
 impl Inode {
@@ -97,8 +95,8 @@ mod tests {
             format!("file=$PWD/current/etcd.yml\n{}\npath_times \"$file\"", probe_functions());
         for ((edit, is_newer), folder) in edits.into_iter().zip(&folders) {
             shell(folder, edit);
-            let times = FileTimes::parse(&ProbeAnswer(shell(folder, &ask))).unwrap();
-            assert_eq!(times.may_be_newer_than(began), is_newer, "{edit}: {times:?} {began}");
+            let times = parse_file_times(&ProbeAnswer(shell(folder, &ask))).unwrap();
+            assert_eq!(may_be_newer_than(times, began), is_newer, "{edit}: {times:?} {began}");
         }
     }
 }

@@ -3,11 +3,12 @@
 
 use std::collections::BTreeMap;
 
+use crate::live::drivers::ssh::probe::file_times::parse_file_times;
 use crate::live::drivers::ssh::probe::session::ProbeAnswer;
 use crate::live::drivers::ssh::probe::text::decode;
 use crate::live::storage::with_log;
 use crate::model::etcd_config;
-use crate::model::etcd_config::{FetchedFile, FileTimes, SettingValues};
+use crate::model::etcd_config::{FetchedFile, SettingValues};
 use crate::model::evidence::hosts::{DataDirectory, DataState, ListeningSocket};
 
 /// A process that has a database of etcd open.
@@ -149,7 +150,7 @@ pub(super) fn files(answer: &ProbeAnswer) -> Vec<FetchedFile> {
             path: record.get("path")?.to_owned(),
             real_path: record.get("real")?.to_owned(),
             text: bytes.map(|bytes| decode(&bytes)),
-            times: FileTimes::parse(record)?,
+            times: parse_file_times(record)?,
         })
     };
     answer.parse("path", file)

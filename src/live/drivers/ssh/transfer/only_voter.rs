@@ -8,6 +8,7 @@ use crate::live::drivers::ssh::transfer::STALL;
 use crate::model::cluster::observation::LiveMember;
 use crate::model::evidence::recording::Recording;
 use crate::model::topology::{DataPolicy, MemberSpec};
+use crate::plan::assumed_health::with_voters_down;
 use crate::plan::job::Job;
 
 /// The directory on the new host that holds the record of the only voter's move.
@@ -61,7 +62,7 @@ impl SshDriver {
         let start = Job::start(entry.name.clone(), self.topology.place_of(voter));
         let job = Job { live: Some(voter.clone()), ..start };
         let is_down = self.probe(&job).await?.facts.process.is_none();
-        Ok(is_down.then(|| last.with_voters_down()))
+        Ok(is_down.then(|| with_voters_down(last)))
     }
 
     fn only_voter(&self) -> Option<&MemberSpec> {

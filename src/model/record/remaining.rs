@@ -8,8 +8,8 @@ use crate::model::cluster::member::{Health, MemberId, Name, Role};
 use crate::model::cluster::model::is_same_process;
 use crate::model::cluster::observation::{Disturbance, LiveMember, Observation};
 use crate::model::cluster::op::Op;
+use crate::model::record::earlier_restarts::{PlainRestart, ProcessComparison};
 use crate::model::record::intent::{CleanedUp, Intent};
-use crate::planner::progress::done::earlier_restarts::{PlainRestart, ProcessComparison};
 
 /// A step of an unfinished apply, with the state of its member at planning time and now.
 #[derive(Clone, Copy)]
@@ -74,7 +74,7 @@ impl Intent {
         self.steps.iter().any(|it| it.member == *member && it.op().moves_data())
     }
 
-    pub(super) fn with_member<'a>(
+    pub(crate) fn with_member<'a>(
         &'a self,
         action: &'a Action,
         live: &'a Observation,

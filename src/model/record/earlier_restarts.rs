@@ -16,17 +16,7 @@ use crate::model::cluster::member::{Health, MemberId};
 use crate::model::cluster::model::{is_same_process, is_same_start};
 use crate::model::cluster::observation::{LiveMember, Observation};
 use crate::model::cluster::op::Op;
-use crate::model::etcd_config::SettingName;
-use crate::model::evidence::databases::QUOTA;
-use crate::model::evidence::given_settings::settings_of;
-use crate::model::evidence::hosts::{HostFacts, MemberDrift, MemberSites};
-use crate::model::evidence::recording::{Evidence, Recording};
-use crate::model::evidence::secret_values::WITHHELD;
-use crate::model::evidence::settings_record::SettingsBase;
 use crate::model::record::intent::{Intent, Restarted};
-use crate::model::topology::{MemberSpec, Topology};
-use crate::plan::diff::pair::fits;
-use crate::planner::progress::stale::health::matches_file;
 
 /// How the members' processes compare with the file of an unfinished apply. A member in neither set is unknown.
 #[derive(Debug, Default)]
@@ -35,76 +25,6 @@ pub(crate) struct ProcessComparison {
     pub matching: BTreeSet<MemberId>,
     /// The members that report a different name, client URL, version or quota.
     pub differing: BTreeSet<MemberId>,
-}
-
-impl ProcessComparison {
-    /// Compares what etcd itself reports. Nothing is known unless `topology` is the one that the apply used.
-    pub(crate) fn reported(intent: &Intent, topology: &Topology, live: &Observation) -> Self {
-        Self::with_hosts(intent, topology, live, &Evidence::default(), None)
-    }
-
-    /// Also compares the processes on this machine, and those on `hosts`.
-    pub(crate) fn with_hosts(
-        intent: &Intent,
-        topology: &Topology,
-        live: &Observation,
-        evidence: &Evidence,
-        hosts: Option<&MemberSites>,
-    ) -> Self {
-        let mut seen = Self::default();
-        if !intent.is_for(topology) {
-            return seen;
-        }
-
-        let (given, originals) = (intent.settings.clone(), intent.originals.clone());
-        let before = SettingsBase { given, originals, ..SettingsBase::default() };
-        for member in live.members.iter().filter(|member| member.name.is_some()) {
-            let Some(entry) = topology.members.iter().find(|it| fits(it, member)) else { continue };
-            if !matches_file(member, entry, topology) || has_other_quota(member, entry) {
-                seen.differing.insert(member.id);
-                continue;
-            }
-
-            let changes = before.changes(Some(member.id), entry);
-            let reports_all = member.quota.is_some()
-                && wanted_quota(entry).is_some()
-                && !changes.is_empty()
-                && settings_of(entry).values().all(|value| value != WITHHELD)
-                && changes.iter().all(|change| change.key == SettingName::named(QUOTA));
-
-            let entry = &before.with_reverts(member.id, entry);
-            let matches_locally = evidence.local_settings.get(&member.id).is_some_and(|local| {
-                let has = |key| local.current.get(key).map(String::as_str);
-                let wanted = &settings_of(entry);
-                wanted.iter().all(|(key, value)| key.is_same(has(key), Some(value)))
-            });
-            let closed = before.given.closed_listeners(member.id, entry);
-            let has_no_drift = |facts: &HostFacts| {
-                facts.running().is_some()
-                    && MemberDrift::between(entry, &closed, facts).from_file.is_empty()
-            };
-            let has_matching_host =
-                hosts.and_then(|it| it.facts_of_member(member.id)).is_some_and(has_no_drift);
-
-            if reports_all || matches_locally || has_matching_host {
-                seen.matching.insert(member.id);
-            }
-        }
-        seen
-    }
-}
-
-/// Returns the members on this machine that someone has restarted with the settings of the unfinished apply.
-pub(crate) fn restarted_by_hand(topology: &Topology, now: &Recording) -> BTreeSet<MemberId> {
-    let Some(intent) = &now.evidence.intent else { return BTreeSet::new() };
-    let seen = ProcessComparison::with_hosts(intent, topology, &now.live, &now.evidence, None);
-
-    let mut members = seen.matching;
-    members.retain(|id| {
-        now.evidence.local_settings.contains_key(id)
-            && now.live.member(*id).is_some_and(|member| intent.was_restarted_otherwise(member))
-    });
-    members
 }
 
 /// What completes a restart whose step changes nothing that can be seen, if no run has performed it.
@@ -233,14 +153,4 @@ impl Intent {
             writes_settings || has_new_version || has_new_client_urls || before.name != now.name;
         shows_change || plain == PlainRestart::NeedsNewProcess
     }
-}
-
-/// Whether the member reports a different quota from the one in its entry.
-pub(super) fn has_other_quota(member: &LiveMember, entry: &MemberSpec) -> bool {
-    wanted_quota(entry).zip(member.quota).is_some_and(|(wanted, has)| wanted != has.0)
-}
-
-/// The quota in the entry, unless it asks for etcd's default.
-fn wanted_quota(entry: &MemberSpec) -> Option<u64> {
-    SettingName::number(entry.host.env.get(QUOTA)?).filter(|bytes| *bytes != 0)
 }

@@ -36,9 +36,7 @@ impl Plan {
             && live.members.get(&step.action.member).is_some_and(waits)
             && self.steps.iter().skip(step.position).any(has_stopped)
     }
-}
 
-impl Plan {
     /// Returns the part of the plan that follows the last membership change that the cluster shows.
     ///
     /// Hosts and certificates are checked against this part only. A check of the whole plan would report a new member's

@@ -1,4 +1,4 @@
-//! Finds the client URLs that a plan changes. Applications and kube-apiservers keep their own endpoint lists.
+//! Which client URLs a plan adds and takes away.
 
 use std::collections::BTreeSet;
 
@@ -32,7 +32,7 @@ impl Plan {
     }
 
     /// Returns the steps that take a client URL away, one for each member that loses one.
-    pub(super) fn departures(&self) -> Vec<&Step> {
+    pub(crate) fn departures(&self) -> Vec<&Step> {
         let (_, leave) = self.endpoints();
         let mut members = BTreeSet::new();
         let departs = |step: &&Step| {
