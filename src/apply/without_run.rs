@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use crate::apply::ending::is_healthy;
 use crate::apply::expected_change_id::was_reviewed_without_hosts;
@@ -28,6 +29,8 @@ use crate::plan::outline::outline;
 use crate::planner::drift::reverts::cleanup_jobs;
 use crate::planner::likely_mistakes::cluster_name::put_name_into;
 use crate::planner::request::PlanTask;
+
+const LOCK_RETRY: Duration = Duration::from_millis(500);
 
 /// What an apply without steps does only if the operator agrees.
 #[derive(Clone, Copy, Debug)]
@@ -84,6 +87,7 @@ pub(super) async fn end_without_run(
     let expected = flags.expected_id.as_deref();
     if let Some(id) = expected
         && id != plan.scope().id()
+        && plan.requires().continues.iter().flat_map(|it| &it.scopes).all(|it| it.id() != id)
         && !was_reviewed_without_hosts(plan, id, &**cluster).await
     {
         say("This run did not make the expected change: an earlier run may have made it, or the file may no longer ask for it.".into());
@@ -142,8 +146,7 @@ pub(super) async fn end_without_run(
         return Some(done);
     }
 
-    if let Err(why) = update_records(plan, update, old_name, flags.ci.clone(), cluster, hosts).await
-    {
+    if let Err(why) = update_records(plan, update, old_name, flags, cluster, hosts).await {
         let omissions = [
             (supersedes && !keeps_record, "The earlier apply still counts as unfinished"),
             (has_found_settings, "The settings were not recorded"),
@@ -198,13 +201,18 @@ async fn update_records(
     plan: &Plan,
     update: Option<ApplyRecordUpdate>,
     old_name: Option<&str>,
-    ci: Option<CiRun>,
+    flags: &SessionFlags,
     cluster: &Arc<impl Etcd>,
     hosts: &impl HostOperations,
 ) -> Result<(), Finding> {
-    let lock = match cluster.try_lock().await? {
-        LockAttempt::Taken(lock) => lock,
-        LockAttempt::Held(why) | LockAttempt::BlockedByAlarm(why) => return Err(why),
+    // A run that was killed after its last step holds the lock until that expires.
+    let (ci, until) = (flags.ci.clone(), cluster.now() + flags.lock_timeout.unwrap_or_default());
+    let lock = loop {
+        match cluster.try_lock().await? {
+            LockAttempt::Taken(lock) => break lock,
+            LockAttempt::Held(_) if cluster.now() < until => cluster.sleep(LOCK_RETRY).await,
+            LockAttempt::Held(why) | LockAttempt::BlockedByAlarm(why) => return Err(why),
+        }
     };
 
     let written = match update {

@@ -24,10 +24,8 @@ pub(in crate::planner) fn add_notices(draft: &mut PlanDraft, planner: Planner<'_
     }
 
     if draft.continues() {
-        // Reboots have a notice of their own.
-        if let Some(notice) =
-            continues(draft, open, intent, recording).filter(|_| !draft.reboots_hosts())
-        {
+        let is_told = draft.findings.iter().any(|finding| finding.is(Code::UnfinishedReboots));
+        if let Some(notice) = continues(draft, open, intent, recording).filter(|_| !is_told) {
             draft.findings.retain(|finding| !finding.is(Code::UnfinishedApply));
             draft.add([notice]);
         }
