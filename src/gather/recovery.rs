@@ -5,6 +5,7 @@ use crate::gather::lost_members;
 use crate::gather::planning::{plan_live, plan_recovery};
 use crate::live::backend::records::last_apply;
 use crate::live::backend::{Etcd, HostOperations};
+use crate::model::cluster::observation::Disturbance;
 use crate::model::evidence::recording::Recording;
 use crate::model::topology::{TopologyFile, check_policy};
 use crate::plan::Plan;
@@ -54,8 +55,11 @@ pub async fn plan_recovery_or_rest(
             None => check_policy(&written.warnings)?,
         }
 
-        // `--allow-outage` was given for the restore, and does not carry over.
-        let request = request.for_other_task(PlanTask::default());
+        // `--allow-outage` was given for the restore, and does not carry over. But a full cluster accepts no writes
+        // anyway, and its recovery adds the members before space is freed.
+        let mut request = request.for_other_task(PlanTask::default());
+        request.allow_outage =
+            recovered.begun.is_some() && live.disturbances.contains_key(&Disturbance::NoSpace);
         let (plan, hosts) =
             Box::pin(plan_live(&recovered.file, &request, flags, cluster, hosts)).await?;
         recovered.check_hints_apply(&plan)?;

@@ -9,6 +9,7 @@ use crate::apply::session::ApplySession;
 use crate::apply::session::failed_start::WatchedStart;
 use crate::base::amount::TimeSpan;
 use crate::base::finding::{Code, Finding, Severity};
+use crate::base::help::Hint;
 use crate::base::text::Text;
 use crate::live::backend::{Backend, HostOperations as _};
 use crate::live::drivers::Script;
@@ -51,7 +52,17 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
 
         let began = self.now();
         let mut on_line = |line: Text| self.operator.show(Event::Output(&line));
-        self.backend.hosts().perform(&job, &self.progress.last_observation, &mut on_line).await?;
+        let live = &self.progress.last_observation;
+        if let Err(failure) = self.backend.hosts().perform(&job, live, &mut on_line).await {
+            // The member that joins on this host waits for the clean-up after the removed one.
+            let mut entries = self.plan.topology.members.iter();
+            let successor = entries.find(|entry| entry.place() == *job.place());
+            let successor = successor.filter(|_| self.progress.member(action).is_none());
+            return Err(match successor.filter(|_| job.keeps_down() && !self.plan.is_recovery()) {
+                Some(entry) => failure.help(Hint::new_host().about([&entry.name])),
+                None => failure,
+            });
+        }
         if !job.starts() {
             return Ok(());
         }

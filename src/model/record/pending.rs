@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::json;
 use crate::base::url::Urls;
+use crate::base::version::Version;
 use crate::model::cluster::member::MemberId;
 use crate::model::cluster::observation::LiveMember;
 
@@ -21,6 +22,9 @@ pub(crate) struct PendingWork {
     pub started: BTreeSet<MemberId>,
     pub clean_ups: Vec<CleanUp>,
     pub moving: Option<BegunMove>,
+    /// The target of a downgrade that cannot have ended, because a member is down with the newer version. Members with
+    /// etcd 3.5 do not report it.
+    pub downgrade: Option<Version>,
 }
 
 /// A restart that no run has seen to its end.

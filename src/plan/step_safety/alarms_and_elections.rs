@@ -44,6 +44,10 @@ pub(super) fn nothing_disturbs(case: &RuleContext<'_>) -> Option<Finding> {
         // Restarts with a larger quota or another version resolve NOSPACE and a downgrade. A recovered
         // cluster needs its members back before space is freed.
         Disturbance::NoSpace if case.limits.allow_outage => false,
+        // No move begins. One that has stopped its member goes on, because freeing space needs that member.
+        Disturbance::NoSpace if matches!(case.op, Op::Stop { .. } | Op::UpdatePeerUrls { .. }) => {
+            case.target().is_some_and(|member| member.health.may_run())
+        }
         Disturbance::NoSpace | Disturbance::Downgrade | Disturbance::Inconsistent => {
             !case.interrupts()
         }

@@ -49,6 +49,11 @@ pub(crate) fn propose(
     restarts: ImplicitRestarts<'_>,
 ) -> Result<ProposedSteps, Vec<Finding>> {
     draft.base = assumed_health::stopped_if_data_was_seen(recording, &draft.topology);
+    let versions = restarts.pending.downgrade.zip(draft.topology.cluster.version);
+    if versions.is_some_and(|(target, wanted)| target.is_minor_before(wanted)) {
+        let enabled = draft.base.disturbances.entry(Disturbance::Downgrade);
+        enabled.or_insert_with(|| "the unfinished apply has enabled it".into());
+    }
     let first = downgrade::first_step(draft, asked.downgrade);
     let first = first.as_ref();
     if asked.reboots && first.is_some() {

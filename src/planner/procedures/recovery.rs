@@ -101,7 +101,13 @@ pub(crate) fn propose(
         RecoveryMethod::Any { in_place } => match restart::quorum(&roster, |_| true) {
             Some(members) if survey.backup.is_none() => {
                 let members = restart::without_unfit_binaries(&roster, members)?;
-                restart::propose(draft, &roster, &members, |_| true)?
+                let start = restart::propose(draft, &roster, &members, |_| true)?;
+                match members[..] {
+                    [survivor] if in_place && draft.base.members.len() == 1 => {
+                        force_new_cluster::with_joins(draft, &roster, survivor, start)?
+                    }
+                    _ => start,
+                }
             }
             _ => restore::propose(draft, &roster, serving, continued, in_place)?,
         },

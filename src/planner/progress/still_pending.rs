@@ -2,8 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use crate::base::version::Version;
 use crate::model::cluster::member::{Health, Name, Role};
-use crate::model::cluster::observation::LiveMember;
+use crate::model::cluster::observation::{LiveMember, Observation};
 use crate::model::cluster::op::Op;
 use crate::model::evidence::recording::Recording;
 use crate::model::record::earlier_restarts::{PlainRestart, ProcessComparison};
@@ -33,6 +34,7 @@ pub(crate) fn still_pending(
     let mut pending = PendingWork {
         clean_ups: clean_ups(&remaining),
         moving: remaining.iter().find_map(|step| begun_move(intent, *step, &remaining, file, now)),
+        downgrade: stalled_downgrade(intent, &remaining, live),
         ..PendingWork::default()
     };
 
@@ -88,6 +90,19 @@ pub(crate) fn behind_alarm(
         file.member(name).filter(|entry| !now.live.members.iter().any(|it| fits(entry, it)))?;
     let removed = LiveMember { role: entry.role, health: Health::Corrupt, ..as_member(entry, *id) };
     Some(CleanUp { removed, is_stopped: false, keeps_data: true })
+}
+
+fn stalled_downgrade(
+    intent: &Intent,
+    remaining: &[RecordedStep<'_>],
+    live: &Observation,
+) -> Option<Version> {
+    let is_silent = |step: &&RecordedStep<'_>| step.now.is_some_and(|it| it.version.is_none());
+    remaining.iter().filter(|step| step.action.op().restarts()).find(is_silent)?;
+    intent.steps.iter().find_map(|step| {
+        let Op::EnableDowngrade { to } = step.op() else { return None };
+        (live.version?.minor == to.minor).then_some(*to)
+    })
 }
 
 fn clean_ups(remaining: &[RecordedStep<'_>]) -> Vec<CleanUp> {

@@ -8,7 +8,7 @@ use crate::base::help::HintTask;
 use crate::live::backend::records::deferred::{self, DeferredWrites};
 use crate::live::backend::{Etcd, Keys};
 use crate::live::etcd::{is_auth_error, key_unavailable};
-use crate::model::cluster::observation::{LastApply, Observation};
+use crate::model::cluster::observation::{Disturbance, LastApply, Observation};
 use crate::model::evidence::unread_keys::UnreadKeys;
 use crate::model::record::Record;
 use crate::model::record::intent::LAST_APPLY_KEY;
@@ -117,13 +117,17 @@ pub(crate) async fn write(
     // A reboot must not be repeated from any machine, so only the cluster's own record will do.
     let may_wait = record.intent.iter().all(|intent| intent.reboots.0.is_empty());
     let value = stored::print(record, live);
+    // Under an alarm, a write that times out would have been rejected. An older record may wait here already.
+    let is_futile = |failure: &Finding| {
+        failure.is(Code::CannotAcquireLock) && live.disturbances.contains_key(&Disturbance::NoSpace)
+    };
 
     let destination = match etcd.write_key(LAST_APPLY_KEY, &value).await.map_err(key_unavailable) {
         Ok(()) => {
             deferred::remove(etcd, live, LAST_APPLY_KEY);
             RecordDestination::InCluster
         }
-        Err(failure) if may_wait && failure.is(Code::AlarmBlocksWrite) => {
+        Err(failure) if may_wait && (failure.is(Code::AlarmBlocksWrite) || is_futile(&failure)) => {
             let present = in_cluster(etcd, live).await.map_err(|_| failure)?;
             deferred::add(etcd, live, LAST_APPLY_KEY, value, present.as_deref())?;
             RecordDestination::Deferred
