@@ -112,7 +112,10 @@ impl<'a> RemedyWriter<'a> {
 
         let is_nested_recovery = self.depth > 0 && hint.recovers() && plan.steps.is_empty();
         let explains_itself = is_plain_recovery(hint) || is_nested_recovery;
-        if self.checker.is_refused && explains_itself && obstacles.len() > 1 {
+        let share_remedy =
+            obstacles.iter().all(|it| it.help.first().is_some_and(|it| it.command().is_none()))
+                && obstacles.is_sorted_by(|one, next| one.help.first() == next.help.first());
+        if self.checker.is_refused && explains_itself && obstacles.len() > 1 && !share_remedy {
             // In one list, the remedies of several refusals would not show which member each is for.
             add_once(&mut finding.help, hint.clone().unchecked());
             if let Some(for_all) = without_lost {

@@ -44,7 +44,15 @@ impl RemedyPlanner<'_> {
             QuorumRemedy::Recovery => self.add_recovery(finding, first),
             QuorumRemedy::Starts if can_come_back(place, first) => self.add_starts(finding, first),
             _ if can_come_back(place, first) => {
-                self.add_entries(finding, &mut later, group.iter().map(|(place, _)| *place));
+                // The command applies the file, which must not remove a member that another remedy lets join.
+                let joins = |(it, _): &&(&DiagnosedHost<'_>, MemberFault)| {
+                    it.probed.is_some()
+                        && it.is_unstarted()
+                        && !self.is_leaving(it)
+                        && !self.would_join_without_tls(it)
+                };
+                let kept = group.iter().chain(self.all.iter().filter(joins));
+                self.add_entries(finding, &mut later, kept.map(|(place, _)| *place));
                 then(
                     finding,
                     &later,
