@@ -46,7 +46,7 @@ pub(super) fn open_change(planner: Planner<'_>) -> OpenChange {
         if let Situation::Upkeep(asked) = situation {
             open.is_continued = flags::is_same_upkeep(intent, &remaining, asked);
         } else if let Some(asked) = situation.change() {
-            open.pending = still_pending(intent, file, recording, &seen);
+            open.pending = still_pending(intent, Some(file), live, &seen);
             let (rest, is_continued) = flags::resolve(intent, &open.pending, asked, file, live);
             (open.flags, open.is_continued) = (Some(rest), is_continued);
             let may_stop_writes = request.allow_outage || file.policy.allow_outage;

@@ -20,9 +20,11 @@ use crate::model::record::earlier_restarts::ProcessComparison;
 use crate::model::record::intent::Intent;
 use crate::model::record::last_change::LastChange;
 use crate::model::record::member_list_change::MemberListChange;
+use crate::model::record::pending::PendingWork;
 use crate::model::record::remaining::RecordedStep;
 use crate::model::topology::TopologyFile;
 use crate::planner::progress::done::compare_processes;
+use crate::planner::progress::still_pending::still_pending;
 
 pub(crate) use restore::RestoreStage;
 
@@ -194,6 +196,14 @@ impl UnfinishedWork {
     fn remaining(&self) -> Vec<RecordedStep<'_>> {
         let Some((intent, live)) = self.intent().zip(self.live.as_ref()) else { return Vec::new() };
         intent.remaining(live, &self.compare_processes(intent, live))
+    }
+
+    /// Returns the restarts that the planner finds pending.
+    fn pending_restarts(&self) -> PendingWork {
+        let Some((intent, live)) = self.intent().zip(self.live.as_ref()) else {
+            return PendingWork::default();
+        };
+        still_pending(intent, None, live, &self.compare_processes(intent, live))
     }
 
     /// Compares the members with the file. The hosts count only if `apply` would read them too.

@@ -17,11 +17,11 @@ use crate::model::topology::{DataPolicy, Topology};
 use crate::plan::diff::pair::{as_member, fits};
 use crate::planner::progress::done::restarts::has_expired;
 
-/// `seen` compares the members' processes with the `file`.
+/// `seen` compares the members' processes with the `file`. A move is pending only while the file has it.
 pub(crate) fn still_pending(
     intent: &Intent,
-    file: &Topology,
-    now: &Recording,
+    file: Option<&Topology>,
+    live: &Observation,
     seen: &ProcessComparison,
 ) -> PendingWork {
     // The rest of a restore only adds members, which the member list shows.
@@ -29,11 +29,12 @@ pub(crate) fn still_pending(
         return PendingWork::default();
     }
 
-    let live = &now.live;
     let remaining = intent.remaining(live, seen);
     let mut pending = PendingWork {
         clean_ups: clean_ups(&remaining),
-        moving: remaining.iter().find_map(|step| begun_move(intent, *step, &remaining, file, now)),
+        moving: remaining
+            .iter()
+            .find_map(|step| begun_move(intent, *step, &remaining, file?, live)),
         downgrade: stalled_downgrade(intent, &remaining, live),
         ..PendingWork::default()
     };
@@ -126,7 +127,7 @@ fn begun_move(
     start: RecordedStep<'_>,
     remaining: &[RecordedStep<'_>],
     file: &Topology,
-    now: &Recording,
+    live: &Observation,
 ) -> Option<BegunMove> {
     let (name, old, member) = (&start.action.member, start.before?, start.now?);
     let Op::Start { at } = start.action.op() else { return None };
@@ -134,7 +135,7 @@ fn begun_move(
         file.member(name).filter(|it| it.data == DataPolicy::Copy && it.address() == at.host)?;
 
     let is_down = matches!(member.health, Health::Dead | Health::Unknown);
-    let is_next = intent.next_member(&now.live).is_some_and(|next| next.id == member.id);
+    let is_next = intent.next_member(live).is_some_and(|next| next.id == member.id);
     let has_begun = member.peer_urls != old.peer_urls || (is_down && is_next);
     let awaits_copy =
         remaining.iter().any(|it| it.action.member == *name && it.action.op().moves_data());

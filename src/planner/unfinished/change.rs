@@ -2,15 +2,16 @@
 
 use std::collections::BTreeSet;
 
-use super::{UnfinishedWork, is_down};
+use super::{RestoreStage, UnfinishedWork, is_down};
 use crate::base::finding::Finding;
 use crate::base::help::{Hint, HintCommand, HintFlag, HintMembers, HintSubcommand};
 use crate::model::cluster::member::Name;
-use crate::model::cluster::observation::Observation;
+use crate::model::cluster::observation::{LiveMember, Observation};
 use crate::model::cluster::op::Op;
 use crate::model::evidence::hosts::MemberSites;
 use crate::model::evidence::recording::{Evidence, Recording};
 use crate::model::record::intent::Intent;
+use crate::model::record::pending::RestartCause;
 use crate::model::record::remaining::RecordedStep;
 use crate::model::topology::TopologyFile;
 use crate::plan::Plan;
@@ -49,8 +50,9 @@ impl UnfinishedWork {
     pub(super) fn offer(&self, finding: &mut Finding, hint: Hint) {
         match (&self.file, &self.live) {
             (Some(file), Some(live)) => {
-                // The hints for a restore have their own manual steps, which change the hosts.
-                let are_current = !self.sites.0.is_empty() && self.restore_stage().is_none();
+                // The hints for a restore that has touched data have their own manual steps, which change the hosts.
+                let are_current = !self.sites.0.is_empty()
+                    && self.restore_stage().is_none_or(|it| it == RestoreStage::ApiServersStopped);
                 let hosts = (are_current && self.has_read_targets()).then_some(&self.sites);
                 self.ask_planner(file, live, hosts, |advisor| advisor.offer(finding, hint, &[]));
             }
@@ -72,12 +74,19 @@ impl UnfinishedWork {
         let (mut flags, mut frees_space) = (Vec::new(), false);
         let [mut restart, mut reboot, mut replace, mut defragment]: [BTreeSet<Name>; 4] =
             Default::default();
-        let remaining = self.remaining();
+        let (remaining, pending) = (self.remaining(), self.pending_restarts());
+        let needs_flag = |member: &LiveMember| {
+            pending.restarts.get(&member.id).is_some_and(|restart| match restart.cause {
+                RestartCause::Flag => true,
+                RestartCause::File => is_down(member),
+                RestartCause::PeerUrls => false,
+            })
+        };
         for step in &remaining {
             let name = step.action.member.clone();
             match step.action.op() {
                 Op::Restart { .. } if step.is_reboot => _ = reboot.insert(name),
-                Op::Restart { .. } | Op::Start { .. } if self.needs_restart_flag(intent, *step) => {
+                Op::Restart { .. } | Op::Start { .. } if step.now.is_some_and(needs_flag) => {
                     restart.insert(name);
                 }
                 // Once the old member is gone, the flag would mean the new one.
@@ -110,24 +119,6 @@ impl UnfinishedWork {
             Some(file) => self.with_outage_if_needed(file, command),
             None => command,
         }
-    }
-
-    /// Whether a remaining start needs `--restart`, because neither the file nor the recorded settings would trigger
-    /// it.
-    fn needs_restart_flag(&self, intent: &Intent, step: RecordedStep<'_>) -> bool {
-        let name = &step.action.member;
-        let Some(member) = step.now.filter(|member| member.name.is_some()) else { return false };
-        let mut own = intent.steps.iter().filter(|it| it.member == *name);
-        if own.any(|it| matches!(it.op(), Op::UpdatePeerUrls { .. } | Op::MoveData { .. })) {
-            return false;
-        }
-
-        let entry = self.file.as_ref().and_then(|file| file.member(name));
-        let is_in_file = intent.with_new_settings.contains(&member.id)
-            || member.name.as_ref() != Some(name)
-            || entry.is_some_and(|entry| entry.client_urls != member.client_urls)
-            || step.action.op().started_version(None).is_some_and(|to| Some(to) != member.version);
-        is_down(member) || !is_in_file
     }
 
     /// Adds `--allow-outage` if the apply had an outage too, and the command is refused without it.
