@@ -135,7 +135,7 @@ pub struct Plan {
     /// the file sets it. The `changeID` does not cover it.
     #[serde(rename = "minHealthyTime", default, skip_serializing_if = "Option::is_none")]
     pub(crate) min_healthy_time: Option<TimeSpan>,
-    /// What `apply` must do besides the steps. A plan that has this section has `formatVersion` 3.
+    /// What `apply` must do besides the steps.
     #[serde(default, skip_serializing_if = "json::is_default")]
     pub(crate) requires: Requirements,
     /// The facts read from the hosts, and the settings that `apply` writes.

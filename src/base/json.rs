@@ -5,11 +5,11 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 
-/// The `formatVersion` of plans and observations, unless their content requires `EXTENDED_FORMAT_VERSION`.
-pub const FORMAT_VERSION: &str = "2";
+/// The `formatVersion` of plans and observations.
+pub const FORMAT_VERSION: &str = "3";
 
-/// The `formatVersion` of documents with newer content that a reader of format 2 must not silently skip.
-pub(crate) const EXTENDED_FORMAT_VERSION: &str = "3";
+/// The formats that have today's schema. `report/format1/` reads the first one.
+pub(crate) const READ_DIRECTLY: [&str; 2] = ["2", FORMAT_VERSION];
 
 /// The most values in one document. In memory, a value can take a hundred times the space of its text.
 const MOST_VALUES: usize = 1_000_000;

@@ -255,9 +255,8 @@ impl Plan {
         self.restored_backup().filter(|_| self.has(Caveat::DiscardsWrites))
     }
 
-    /// Sets the document's format version, and sets its id to the digest of all other fields but the connected clients.
+    /// Sets the plan's id to the digest of all other fields but the connected clients.
     pub(crate) fn with_id(mut self) -> Self {
-        self.requires.format_version().clone_into(&mut self.format_version);
         self.plan_id.clear();
         let connected = self.hosts.as_mut().map(|hosts| mem::take(&mut hosts.connected));
         self.plan_id = json::digest(&self);
@@ -352,9 +351,5 @@ impl Requirements {
             _ => PlanPurpose::Change,
         };
         plan.purpose_for(purpose)
-    }
-
-    pub(super) fn format_version(&self) -> &'static str {
-        if json::is_default(self) { json::FORMAT_VERSION } else { json::EXTENDED_FORMAT_VERSION }
     }
 }

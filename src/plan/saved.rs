@@ -26,7 +26,8 @@ const HELP: &str = "make the plan again: `etcdplan plan -f FILE -o PLAN`";
 /// The field of a saved plan that says whether this release can read the others.
 #[derive(Deserialize)]
 struct SavedRequirements {
-    requires: Option<Requirements>,
+    #[serde(rename = "requires")]
+    _requires: Option<Requirements>,
 }
 
 impl Plan {
@@ -62,15 +63,12 @@ impl Plan {
 
 fn check_is_supported(text: &str) -> Result<(), Finding> {
     let format = json::format_version(text).map_err(unreadable)?;
-    if format != json::FORMAT_VERSION && format != json::EXTENDED_FORMAT_VERSION {
+    if !json::READ_DIRECTLY.contains(&&*format) {
         return Err(unsupported(format!("it has format {format}")));
     }
 
-    let SavedRequirements { requires } = serde_json::from_str(text)
+    serde_json::from_str::<SavedRequirements>(text)
         .map_err(|error| unsupported(format!("in `requires`: {error}")))?;
-    if requires.unwrap_or_default().format_version() != format {
-        return Err(unreadable(format!("its `requires` does not fit format {format}")));
-    }
     Ok(())
 }
 

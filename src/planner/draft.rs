@@ -3,6 +3,7 @@
 use std::ops::{Deref, DerefMut};
 
 use crate::base::finding::{Code, Finding, permit};
+use crate::base::json::FORMAT_VERSION;
 use crate::model::cluster::observation::Observation;
 use crate::model::cluster::op::{Op, StepChannel};
 use crate::model::evidence::hosts::HostSection;
@@ -52,6 +53,7 @@ impl PlanDraft {
         }
 
         Self(Plan {
+            format_version: FORMAT_VERSION.to_owned(),
             source: file.source.clone(),
             topology: file.topology.clone(),
             base: base.clone(),

@@ -11,7 +11,6 @@
 pub(crate) mod file_edit;
 pub(crate) mod reach;
 
-use crate::model::evidence::hosts::TlsWrite;
 use std::fmt;
 
 use crate::base::help::{HintFlag, HintMembers};
@@ -100,8 +99,7 @@ pub(crate) fn way_back_from(
         way.flags.extend(is_cluster_upgraded.then_some(HintFlag::Downgrade));
     }
 
-    let mut effects = intent.scopes.iter().flat_map(|scope| &scope.effects);
-    if way.tasks.is_empty() && effects.any(|effect| TlsWrite::is_effect(effect)) {
+    if way.tasks.is_empty() && undo.writes_tls {
         way.tasks.push(UndoTask::RevertFile);
     }
 

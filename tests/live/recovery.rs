@@ -231,7 +231,7 @@ async fn a_database_that_lacks_nothing_is_not_copied() {
             servers.kill(1);
             let mut salvage = Command::new(env!("CARGO_BIN_EXE_etcdplan"));
             salvage.args(["salvage", "m1", "-o", file, "--etcd"]).arg(program.path("etcd"));
-            salvage.current_dir(servers.file("")).env("ETCDPLAN_SALVAGE_MAY_LINK", "true");
+            salvage.current_dir(servers.file("")).arg("--may-link");
             assert!(salvage.output().unwrap().status.success());
             let saved = fs::read(servers.file(file)).unwrap();
             assert!(saved.windows(12).any(|bytes| bytes == b"acknowledged"));

@@ -114,8 +114,8 @@ pub(in crate::cli) struct SalvageArgs {
     /// Convert the data directory to a single-member cluster instead of writing a file
     #[arg(long, hide_short_help = true, conflicts_with = "out")]
     in_place: bool,
-    /// Link to the database if it is already complete. Scripts use the variable, because older releases ignore it
-    #[arg(long, hide = true, env = "ETCDPLAN_SALVAGE_MAY_LINK")]
+    /// Link to the database if it is already complete
+    #[arg(long, hide = true)]
     pub may_link: bool,
     /// Database size limit during WAL replay [default: none]
     #[arg(long, hide_short_help = true, value_name = "BYTES")]

@@ -348,15 +348,14 @@ impl Observation {
     /// Reads a recorded observation, with its members in any order.
     pub fn from_json(text: &str) -> Result<Self, Finding> {
         let format = json::format_version(text).map_err(|error| invalid_recording(&error))?;
-        if format != json::FORMAT_VERSION && format != json::EXTENDED_FORMAT_VERSION {
-            let newest = json::EXTENDED_FORMAT_VERSION;
+        if !json::READ_DIRECTLY.contains(&&*format) {
+            let newest = json::FORMAT_VERSION;
             let reason = format!("it has format {format}, and this etcdplan reads up to {newest}");
             return Err(invalid_recording(&reason));
         }
 
         let mut observation: Self =
             serde_json::from_str(text).map_err(|error| invalid_recording(&error))?;
-        // The extended format differs only in its evidence.
         json::FORMAT_VERSION.clone_into(&mut observation.format_version);
         observation.members.sort_by_key(|member| member.id);
 

@@ -114,7 +114,7 @@ impl RecordedCluster {
         let line = match self.state.clone() {
             Ok(RecordedState { recording, last_change }) => serde_json::to_string(&Line {
                 fields: LineFields { last_change, ..fields },
-                rest: recording.with_format_version(),
+                rest: recording,
             }),
             Err(failure) => serde_json::to_string(&Line {
                 fields: LineFields { failure, ..fields },

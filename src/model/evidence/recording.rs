@@ -43,7 +43,7 @@ pub struct Recording {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Evidence {
-    /// The result of comparing the members' data. If the data differs, the recording has `formatVersion` 3.
+    /// The result of comparing the members' data.
     #[serde(skip_serializing_if = "json::is_default")]
     pub data: Comparison,
     /// The revision and the space in use, by member id.
@@ -155,19 +155,10 @@ impl Evidence {
 impl Recording {
     /// Serializes the recording as JSON.
     pub fn to_json(&self) -> String {
-        json::write(&self.clone().with_format_version())
+        json::write(self)
     }
 
-    /// If the members' data differs, sets a newer format version, so that releases which would overlook the difference
-    /// reject the recording.
-    pub(super) fn with_format_version(mut self) -> Self {
-        if self.evidence.data.by_majority().is_some() {
-            json::EXTENDED_FORMAT_VERSION.clone_into(&mut self.live.format_version);
-        }
-        self
-    }
-
-    /// Parses a recording in the base or the extended format version.
+    /// Parses a recording.
     pub fn from_json(text: &str) -> Result<Self, Finding> {
         let live = Observation::from_json(text)?;
         let evidence = json::read(text).map_err(|error| invalid_recording(&error))?;

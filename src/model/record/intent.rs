@@ -179,6 +179,9 @@ pub(crate) struct FileUndo {
     pub changes_members: bool,
     /// Whether the starts write a container image, so that a different version needs no installation.
     pub writes_image: bool,
+    /// Whether a member gets another certificate or CA file.
+    #[serde(default, skip_serializing_if = "json::is_default")]
+    pub writes_tls: bool,
 }
 
 /// The edit of the topology file that gives the members their old settings back.
@@ -324,7 +327,7 @@ impl Intent {
             };
             let changes_members =
                 !self.new_names.is_empty() || self.steps.iter().any(|it| it.op().changes_members());
-            FileUndo { settings, changes_members, writes_image: false }
+            FileUndo { settings, changes_members, writes_image: false, writes_tls: false }
         })
     }
 }

@@ -16,7 +16,12 @@ pub(crate) fn undo_in_file(plan: &Plan, is_file_unchanged: bool) -> FileUndo {
         SettingsUndo::Revert if is_file_unchanged => SettingsUndo::NameDriftedValues,
         settings => settings,
     };
-    FileUndo { settings, changes_members: changes_entries(plan), writes_image: writes_image(plan) }
+    FileUndo {
+        settings,
+        changes_members: changes_entries(plan),
+        writes_image: writes_image(plan),
+        writes_tls: plan.tls_writes().iter().any(|write| !plan.prepares(&write.member)),
+    }
 }
 
 /// Returns the edit of the file that undoes the settings of a start during an outage, or `None` if the file has no

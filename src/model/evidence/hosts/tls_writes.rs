@@ -10,9 +10,6 @@ use crate::model::cluster::member::Name;
 use crate::model::evidence::hosts::Certificate;
 use crate::model::topology::TlsSide;
 
-/// How the name of a write begins among the effects of a change.
-const EFFECT: &str = "write ";
-
 /// One certificate or CA file to write on a member's host.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
@@ -196,11 +193,7 @@ impl TlsWrite {
 
     /// Names the write among the effects that a `changeID` covers.
     pub(crate) fn effect(&self) -> String {
-        format!("{EFFECT}{} of {}", self.path, self.member)
-    }
-
-    pub(crate) fn is_effect(effect: &str) -> bool {
-        effect.starts_with(EFFECT)
+        format!("write {} of {}", self.path, self.member)
     }
 
     /// Returns the paths of all files that are written.

@@ -33,9 +33,9 @@ if [ -n "$BROUGHT" ]; then
   # Its digest was checked when it arrived.
   BACKUP=$BROUGHT
 elif [ -z "$BACKUP" ]; then
-  set -- salvage "$DATA_DIR" --etcd "$ETCD" -o "$work/db"
+  set -- salvage "$DATA_DIR" --etcd "$ETCD" -o "$work/db" --may-link
   [ -z "$WAL_DIR" ] || set -- "$@" --wal-dir "$WAL_DIR"
-  ETCDPLAN_SALVAGE_MAY_LINK=true "$ETCDPLAN" "$@" >/dev/null
+  "$ETCDPLAN" "$@" >/dev/null
   BACKUP=$work/db
 elif [ "$(sha256sum "$BACKUP" | cut -d ' ' -f 1)" != "$SHA256" ]; then
   fail "the backup of this plan is not on this host" "copy it here, as $BACKUP"
