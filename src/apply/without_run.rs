@@ -16,12 +16,12 @@ use crate::live::backend::records::last_apply;
 use crate::live::backend::{Etcd, HostOperations, Lease as _, WriteError};
 use crate::live::etcd::LockAttempt;
 use crate::live::etcd::lock::key_unavailable;
-use crate::model::cluster::observation::Observation;
+use crate::model::cluster::observation::{Disturbance, Observation};
 use crate::model::evidence::hosts::MemberSites;
 use crate::model::evidence::settings_record::SettingsBase;
 use crate::model::record::Record;
 use crate::model::record::earlier_restarts::ProcessComparison;
-use crate::model::record::intent::LAST_APPLY_KEY;
+use crate::model::record::intent::{Intent, LAST_APPLY_KEY};
 use crate::model::record::last_change::CiRun;
 use crate::plan::Plan;
 use crate::plan::caveats::Caveat;
@@ -62,12 +62,25 @@ pub(super) async fn end_without_run(
     if plan.needs_run() {
         return None;
     }
-    if !is_healthy(plan, &plan.base) {
+
+    let read = match last_apply::read_with_intent(&**cluster, &plan.base).await {
+        Ok(record) => record,
+        Err(why) => {
+            say(why.message);
+            return Some(Exit::Refused);
+        }
+    };
+    let record = &read;
+    let unfinished = record.unfinished(&plan.base);
+    // A run succeeds in spite of an alarm that it has found, and so does its repetition.
+    let mut live = plan.base.clone();
+    let began_full = |it: &Intent| it.base.disturbances.contains_key(&Disturbance::NoSpace);
+    if plan.continues() && unfinished.is_some_and(began_full) {
+        live.disturbances.remove(&Disturbance::NoSpace);
+    }
+    if !is_healthy(plan, &live) {
         return Some(Exit::Refused);
     }
-
-    let record = &last_apply::read(&**cluster, &plan.base).await;
-    let unfinished = record.unfinished(&plan.base);
     let is_change = matches!(task, Some(PlanTask::Change(_)));
     if is_change
         && let Some(rejection) = Box::pin(find_rejected_write(record, &plan.base, &**cluster)).await
@@ -124,7 +137,8 @@ pub(super) async fn end_without_run(
     // Upkeep ends only earlier upkeep, because it says nothing about an unfinished change of members.
     let supersedes = match task {
         Some(PlanTask::Change(_)) => {
-            record.apply.iter().any(|last| !last.finished)
+            record.intent.is_some()
+                || record.apply.iter().any(|last| !last.finished)
                 || record.change.iter().any(|last| !last.finished)
         }
         Some(PlanTask::Upkeep(_)) => upkeep.is_some(),
@@ -209,7 +223,8 @@ async fn update_records(
     let (ci, until) = (flags.ci.clone(), cluster.now() + flags.lock_timeout.unwrap_or_default());
     let lock = loop {
         match cluster.try_lock().await? {
-            LockAttempt::Taken(lock) => break lock,
+            LockAttempt::Taken(lock) => break Some(lock),
+            LockAttempt::BlockedByAlarm(_) if plan.continues() => break None,
             LockAttempt::Held(_) if cluster.now() < until => cluster.sleep(LOCK_RETRY).await,
             LockAttempt::Held(why) | LockAttempt::BlockedByAlarm(why) => return Err(why),
         }
@@ -222,6 +237,7 @@ async fn update_records(
         None => Ok(()),
     };
 
+    let Some(lock) = lock else { return written };
     let flushed = deferred::flush(&**cluster, &plan.base).await.map_err(key_unavailable);
     lock.release().await;
     written.and(flushed)

@@ -41,7 +41,8 @@ pub async fn plan_recovery_or_rest(
     let file = &written.for_recovery();
     let remains = &recording.evidence.remains;
     if let Some(live) = serving(file, &remains.survey)
-        && let intent = last_apply::read(cluster, live).await.intent
+        && let intent =
+            last_apply::read_with_intent(cluster, live).await.ok().and_then(|it| it.intent)
         && let Some(recovered) = RecoveredCluster::new(file, remains, live, intent.as_ref())
     {
         match &recovered.begun {

@@ -193,6 +193,9 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         match written {
             Err(lost) if lost.is(Code::LockLost) => return Err(lost),
             Err(finding) => self.say_unrecorded("the progress of this apply", &finding),
+            Ok(()) if is_finished => {
+                last_apply::forget_begun(&*self.etcd, &self.progress.last_observation);
+            }
             Ok(()) => {}
         }
         self.confirm_lock().await

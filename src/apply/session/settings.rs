@@ -17,6 +17,7 @@ use crate::model::evidence::originals::StartOriginals;
 use crate::model::evidence::settings_record::{SettingsRecord, is_named};
 use crate::model::topology::MemberSpec;
 use crate::plan::job::Job;
+use crate::plan::purpose::PlanPurpose;
 use crate::planner::drift::reverts::cleanup_jobs;
 
 /// The record of the members' settings, both as stored in the cluster and with this run's updates.
@@ -96,6 +97,12 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         let Some(entry) = plan.topology.member(&action.member) else { return Ok(()) };
         if !action.op().applies_settings() {
             return Ok(());
+        }
+
+        if observation.leader.is_none() && plan.purpose() != PlanPurpose::Change {
+            let known = observation.last_apply.as_ref().map(|last| last.raft_index);
+            let index = self.flags.disks.last_index.max(known);
+            last_apply::note_begun(&*self.etcd, plan.goal().id, index, self.intent())?;
         }
 
         let mut originals = SettingValues::new();

@@ -102,9 +102,10 @@ pub(crate) fn propose(
             Some(members) if survey.backup.is_none() => {
                 let members = restart::without_unfit_binaries(&roster, members)?;
                 let start = restart::propose(draft, &roster, &members, |_| true)?;
+                let is_begun = in_place || remains.half_done_restore.is_some();
                 match members[..] {
-                    [survivor] if in_place && draft.base.members.len() == 1 => {
-                        force_new_cluster::with_joins(draft, &roster, survivor, start)?
+                    [first] if is_begun && draft.base.members.len() == 1 => {
+                        half_done::with_joins(draft, &roster, first, start, in_place)?
                     }
                     _ => start,
                 }

@@ -21,6 +21,10 @@ pub(super) const STARTS: &str = "etcdplan/starts";
 /// The key for the original setting values of members that were started without a leader. It stays on this machine.
 pub(super) const START_ORIGINALS: &str = "etcdplan/start-originals";
 
+/// The key for the record of a bootstrap or a recovery that has begun to start members. It stays on this machine, until
+/// the cluster can record that apply itself.
+pub(super) const BEGUN: &str = "etcdplan/begun";
+
 /// The deferred writes of one cluster, by key.
 #[derive(Default, Serialize, Deserialize)]
 pub(crate) struct DeferredWrites(BTreeMap<String, DeferredWrite>);
@@ -50,7 +54,10 @@ impl DeferredWrites {
 
     /// Returns the keys that are yet to be written to the cluster.
     pub(crate) fn keys(&self) -> impl Iterator<Item = &str> {
-        self.0.keys().map(String::as_str).filter(|key| ![STARTS, START_ORIGINALS].contains(key))
+        self.0
+            .keys()
+            .map(String::as_str)
+            .filter(|key| ![STARTS, START_ORIGINALS, BEGUN].contains(key))
     }
 
     /// Returns the deferred value of a key, unless its `present` value in the cluster is newer.

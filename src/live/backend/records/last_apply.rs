@@ -14,7 +14,7 @@ use crate::model::record::Record;
 use crate::model::record::intent::LAST_APPLY_KEY;
 use crate::model::record::last_change::{ApplyOutcome, CiRun};
 
-pub(crate) use noted_starts::{has_noted_starts, note_start};
+pub(crate) use noted_starts::{forget_begun, has_noted_starts, note_begun, note_start};
 pub(crate) use stored::{apply_in, cluster_name_in};
 
 /// Where a record has been written.
@@ -55,12 +55,16 @@ pub(crate) async fn read(etcd: &impl Etcd, live: &Observation) -> Record {
     record
 }
 
-/// Like [`read`], but fails if the cluster shows an unfinished apply, and has not answered with its record.
+/// Like [`read`], for a plan or a run. Fails if the cluster shows an unfinished apply, and has not answered with its
+/// record.
 pub(crate) async fn read_with_intent(
     etcd: &impl Etcd,
     live: &Observation,
 ) -> Result<Record, Finding> {
-    let record = read(etcd, live).await;
+    let mut record = read(etcd, live).await;
+    if record.intent.is_none() && live.leader.is_some() {
+        record.intent = noted_starts::begun(etcd, live, record.apply.as_ref());
+    }
     if let Some(UnreadKeys::Failed(why) | UnreadKeys::Denied(why)) = &record.unread
         && live.last_apply.as_ref().is_some_and(|last| !last.finished)
         // The CORRUPT alarm also blocks reads, and must not block its own remedy.

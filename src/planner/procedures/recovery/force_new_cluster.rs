@@ -4,12 +4,7 @@ use crate::base::finding::{Code, Finding};
 use crate::base::help::Hint;
 use crate::model::cluster::op::Op;
 use crate::model::topology::MemberSpec;
-use crate::plan::diff::ChangeKind;
-use crate::planner::draft::{PlanDraft, ProposedSteps};
-use crate::planner::order::outside_the_graph::one_by_one;
-use crate::planner::procedures::new_cluster_joins::joins;
 use crate::planner::procedures::recovery::FirstMemberRestore;
-use crate::planner::procedures::recovery::restore::leave_out;
 use crate::planner::procedures::recovery::roster::{Roster, RosterEntry};
 
 /// Builds the step that makes `seed` the only member. Refuses if etcd could not continue with its data.
@@ -49,29 +44,7 @@ pub(super) fn beginning(
     Ok(FirstMemberRestore { restore, new_member: disk.member, warning: warning(seed) })
 }
 
-/// Adds the other entries to the `start` of a survivor that an interrupted run has already made the only member.
-pub(super) fn with_joins(
-    draft: &mut PlanDraft,
-    roster: &Roster<'_>,
-    survivor: &RosterEntry<'_>,
-    mut start: ProposedSteps,
-) -> Result<ProposedSteps, Vec<Finding>> {
-    let Some((spec, disk)) = survivor.spec.zip(survivor.disk) else { return Ok(start) };
-    let mut wanted = draft.topology.clone();
-    let left_out = leave_out(&mut wanted, roster.hosts, |entry| entry.name == spec.name);
-    start.warnings.extend(left_out.into_iter().map(|(_, it)| it).chain([warning(survivor)]));
-
-    for change in draft.changes.iter_mut().filter(|change| change.member != spec.name) {
-        if wanted.member(&change.member).is_some() {
-            (change.kind, change.member_id) = (ChangeKind::Add, None);
-            change.reason = "not in the cluster".into();
-        }
-    }
-    let joins = joins(&wanted, spec, disk.member, start.steps.len())?;
-    Ok(ProposedSteps { steps: one_by_one(start.steps.into_iter().chain(joins)), ..start })
-}
-
-fn warning(seed: &RosterEntry<'_>) -> Finding {
+pub(super) fn warning(seed: &RosterEntry<'_>) -> Finding {
     Code::RecoveryKeepsClusterId
         .warning("the cluster keeps its id: the lost members must never start again")
         .detail("a majority of the lost members would form a second cluster with the same id")

@@ -1,17 +1,57 @@
-//! The settings of the members that were started without a leader. Only this machine can note them, until it writes the
-//! cluster's record again.
+//! What a run does while the cluster has no leader. Only this machine can note that, until it writes the cluster's
+//! record again.
 
 use crate::base::finding::Finding;
 use crate::base::json;
 use crate::live::backend::Etcd;
-use crate::live::backend::records::deferred::{self, DeferredWrites, START_ORIGINALS, STARTS};
-use crate::model::cluster::member::MemberId;
-use crate::model::cluster::observation::Observation;
+use crate::live::backend::records::deferred::{
+    self, BEGUN, DeferredWrites, START_ORIGINALS, STARTS,
+};
+use crate::live::backend::records::last_apply::stored;
+use crate::model::cluster::member::{ClusterId, MemberId};
+use crate::model::cluster::observation::{LastApply, Observation};
 use crate::model::etcd_config::SettingValues;
 use crate::model::evidence::given_settings::GivenSettings;
 use crate::model::evidence::recorded_secrets::Redact as _;
 use crate::model::evidence::settings_record::{RecordedOriginals, SettingsRecord};
+use crate::model::record::Record;
+use crate::model::record::intent::Intent;
 use crate::model::topology::MemberSpec;
+
+/// Notes the intent of a run that is about to start a member of `cluster`, whose log ends at `raft_index`.
+pub(crate) fn note_begun(
+    etcd: &impl Etcd,
+    cluster: ClusterId,
+    raft_index: Option<u64>,
+    intent: Intent,
+) -> Result<(), Finding> {
+    let live = &Observation { cluster_id: cluster, ..Observation::default() };
+    let apply = LastApply { raft_index: raft_index.unwrap_or_default(), ..LastApply::default() };
+    let record = Record { apply: Some(apply), intent: Some(intent), ..Record::default() };
+    deferred::add(etcd, live, BEGUN, stored::print(record, live), None)
+}
+
+/// Returns that intent, unless the cluster has recorded an apply since. `last` is the one that it has.
+pub(super) fn begun(
+    etcd: &impl Etcd,
+    live: &Observation,
+    last: Option<&LastApply>,
+) -> Option<Intent> {
+    let deferred = DeferredWrites::load(etcd, live);
+    let noted = stored::parse(deferred.last_value(BEGUN)?.as_bytes(), live).ok()?;
+    let (intent, index) = (noted.intent?, noted.apply?.raft_index);
+    // A restored record has an index of the old log. But no member joins a new cluster before the apply is recorded.
+    let is_newest = if intent.steps.iter().any(|step| step.op().changes_members()) {
+        live.members.len() == 1
+    } else {
+        last.is_none_or(|last| last.raft_index <= index)
+    };
+    is_newest.then_some(intent)
+}
+
+pub(crate) fn forget_begun(etcd: &impl Etcd, live: &Observation) {
+    deferred::remove(etcd, live, BEGUN);
+}
 
 /// Notes the settings that a member is about to start with, and their original values.
 pub(crate) fn note_start(
@@ -60,8 +100,9 @@ pub(super) fn merge(record: &mut SettingsRecord, starts: &SettingsRecord) {
 }
 
 pub(super) fn forget(etcd: &impl Etcd, live: &Observation) {
-    deferred::remove(etcd, live, STARTS);
-    deferred::remove(etcd, live, START_ORIGINALS);
+    for key in [STARTS, START_ORIGINALS, BEGUN] {
+        deferred::remove(etcd, live, key);
+    }
 }
 
 #[cfg(test)]
