@@ -40,7 +40,9 @@ pub(super) fn open_change(planner: Planner<'_>) -> OpenChange {
         let remaining = intent.remaining(live, &seen);
         open.has_steps_left = !remaining.is_empty();
         let is_backup = |op: &Op| matches!(op, Op::Backup { .. });
-        open.has_backup = intent.steps.iter().any(|it| is_backup(it.op()))
+        // A new cluster has nothing to save.
+        let is_new = intent.base.members.iter().all(|old| old.health == Health::Unstarted);
+        open.has_backup = (is_new || intent.steps.iter().any(|it| is_backup(it.op())))
             && !remaining.iter().any(|it| is_backup(it.action.op()));
 
         if let Situation::Upkeep(asked) = situation {
