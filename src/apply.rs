@@ -6,7 +6,7 @@
 //! |---|---|---|
 //! | before the first step | `before_first_step.rs` | whether the plan may begin |
 //! | the run | `run_loop.rs`, `run/` | which action comes next, and how long to wait |
-//! | around each action | `session/` | the lock, the intent, the evidence, the preparations, the hooks and the canaries |
+//! | around each action | `session/` | the lock, the record, the evidence, preparations, hooks and canaries |
 //! | after the last step | `ending.rs` | what is checked, and the exit code |
 //!
 //! None of them does I/O of its own: they reach the world through `live/backend.rs`.

@@ -92,10 +92,20 @@ fn missing_metrics(examination: &Examination) -> Option<Finding> {
 
     let message =
         format!("the disk, links and process of {} could not be checked", listed(members));
-    let finding = Code::MetricsNotFound.problem(message)
-        .detail("the client URL does not serve the member's `/metrics`, as with a proxy or `--listen-client-http-urls`")
-        .detail("or the link from this machine is too slow for that page; to rule that out, run doctor closer to the cluster")
-        .help("doctor also tries `ETCD_LISTEN_CLIENT_HTTP_URLS` and `ETCD_LISTEN_METRICS_URLS` from the file's `host.env`: one of them must be reachable from this machine");
+    let finding = Code::MetricsNotFound
+        .problem(message)
+        .detail(
+            "the client URL does not serve the member's `/metrics`, as with a proxy or \
+             `--listen-client-http-urls`",
+        )
+        .detail(
+            "or the link from this machine is too slow for that page; to rule that out, run doctor \
+             closer to the cluster",
+        )
+        .help(
+            "doctor also tries `ETCD_LISTEN_CLIENT_HTTP_URLS` and `ETCD_LISTEN_METRICS_URLS` from \
+             the file's `host.env`: one of them must be reachable from this machine",
+        );
     Some(finding)
 }
 

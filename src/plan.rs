@@ -86,7 +86,8 @@ pub struct Plan {
     pub created_at: String,
     /// The topology file that the plan was made from.
     pub source: Source,
-    /// The parsed topology file. Hooks and some options are stored in other fields, and a recovery omits the file's ids.
+    /// The parsed topology file. Hooks and some options are stored in other fields, and a recovery omits the file's
+    /// ids.
     #[serde(serialize_with = "Topology::serialize_stored")]
     pub topology: Topology,
     /// The cluster: its name in the file, and its live id and version.

@@ -8,8 +8,8 @@
 //! ```
 //!
 //! A report holds no markup. Untrusted strings are [`Text`] values, which each writer escapes for its format.
-//! [`dot`] and the totals for GitLab are for programs, and are built directly from the plan. For many files, Markdown and HTML
-//! begin with an overview, and have one report for each group of equal plans.
+//! [`dot`] and the totals for GitLab are for programs, and are built directly from the plan. For many files, Markdown
+//! and HTML begin with an overview, and have one report for each group of equal plans.
 
 pub(crate) mod adopt;
 mod aligned;

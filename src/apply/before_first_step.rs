@@ -1,4 +1,5 @@
-//! What `apply` checks before it asks for confirmation: the hosts, the user's rights, and the evidence for a saved plan.
+//! What `apply` checks before it asks for confirmation: the hosts, the user's rights, and the evidence for a saved
+//! plan.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -300,8 +301,8 @@ async fn check_rights(plan: &Plan, cluster: &impl Etcd) -> Result<(), Finding> {
         .help(StockHint::LogInAsRoot))
 }
 
-/// Judges the steps that are left, now that the hosts' quotas are known. Since a plan was saved, its certificates may have
-/// expired, and its database may have grown. A recovery is judged once its disks are read again.
+/// Judges the steps that are left, now that the hosts' quotas are known. Since a plan was saved, its certificates may
+/// have expired, and its database may have grown. A recovery is judged once its disks are read again.
 pub(super) async fn judge_starts(
     plan: &Plan,
     cluster: &impl Etcd,

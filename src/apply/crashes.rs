@@ -216,7 +216,15 @@ pub(super) fn with_remedies(
         || live.voters().count() < 3
         || (!is_down && plan.has_step(Op::changes_members))
     {
-        return failure.help(HintTask::FixCause.say("undo the change, or fix the cause and restart etcd on that host, then apply the file again").asks(HintTask::StartIfDown).asks(HintTask::Apply));
+        return failure.help(
+            HintTask::FixCause
+                .say(
+                    "undo the change, or fix the cause and restart etcd on that host, then apply \
+                     the file again",
+                )
+                .asks(HintTask::StartIfDown)
+                .asks(HintTask::Apply),
+        );
     }
 
     let mut failure = failure.help(

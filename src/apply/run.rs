@@ -218,8 +218,8 @@ impl<'p> Run<'p> {
         let evidence = &self.plan.named_evidence(&observed.recording);
         let later = self.plan.steps.iter().skip(step.position).map(|later| &later.action);
 
-        // A member may come back as the leader, and not as planned. Another action would make the run forget its restart,
-        // and repeat it for ever.
+        // A member may come back as the leader, and not as planned. Another action would make the run forget its
+        // restart, and repeat it for ever.
         let has_restarted = wanted.op().restarts()
             && self.turn.sent.as_ref() == Some(&wanted)
             && self.turn.answer == Some(Ok(()));

@@ -103,7 +103,9 @@ pub(super) async fn end_without_run(
         && plan.requires().continues.iter().flat_map(|it| &it.scopes).all(|it| it.id() != id)
         && !was_reviewed_without_hosts(plan, id, &**cluster).await
     {
-        say("This run did not make the expected change: an earlier run may have made it, or the file may no longer ask for it.".into());
+        say("This run did not make the expected change: an earlier run may have made it, or the \
+            file may no longer ask for it."
+            .into());
         if let Some(from) = old_name {
             say(not_renamed(from));
             return Some(Exit::Done);

@@ -122,7 +122,8 @@ pub(crate) fn shortened(text: &str, bytes: usize) -> String {
 }
 
 /// The rule of [`is_simple_name`], as a hint.
-pub(crate) const SIMPLE_NAME: &str = "use up to 48 letters, digits, dots, dashes and underscores, and begin with a letter or a digit";
+pub(crate) const SIMPLE_NAME: &str = "use up to 48 letters, digits, dots, dashes and underscores, \
+    and begin with a letter or a digit";
 
 /// Whether a name can stand as it is in a file name, a command and the subject of a certificate.
 pub(crate) fn is_simple_name(name: &str) -> bool {

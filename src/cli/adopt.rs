@@ -113,8 +113,8 @@ pub(crate) fn adopt(args: &args::AdoptArgs, console: Console) -> Result<Exit, Ve
     Ok(Exit::Done)
 }
 
-/// Returns the observed cluster, the record of its settings and name if readable, and the route by which it was reached. If no
-/// member answers, uses the member list stored on a host.
+/// Returns the observed cluster, the record of its settings and name if readable, and the route by which it was
+/// reached. If no member answers, uses the member list stored on a host.
 async fn observe_for_adoption(
     args: &args::AdoptArgs,
     console: Console,

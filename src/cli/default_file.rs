@@ -58,7 +58,8 @@ pub(super) fn add_to(
         |it: &OsString| it.as_encoded_bytes().contains(&b':') && !Path::new(it).exists();
     if arguments.iter().any(|it| is_no_file(it) || !values(given, "file").is_empty()) {
         return Err(Code::Usage.error("unexpected argument").detail(
-            "the only argument is a topology file, in place of `-f`; a URL needs `--endpoints`, and a list of members needs commas",
+            "the only argument is a topology file, in place of `-f`; a URL needs `--endpoints`, \
+             and a list of members needs commas",
         ));
     }
 
@@ -91,7 +92,8 @@ fn takes_default(command: &str, given: &ArgMatches, default: &OsStr) -> bool {
     takes_file && OTHER_TARGETS.iter().all(|id| values(given, id).is_empty())
 }
 
-/// Whether `ETCDCTL_ENDPOINTS` has a client URL of this file. The others may be those of members that an edit has removed.
+/// Whether `ETCDCTL_ENDPOINTS` has a client URL of this file. The others may be those of members that an edit has
+/// removed.
 fn has_those_endpoints(path: &OsStr) -> bool {
     let (path, listed) = (Path::new(path), variable(ETCDCTL_ENDPOINTS).unwrap_or_default());
     let Some(Ok(file)) = file::can_be_read_again(path).then(|| file::topology(path)) else {

@@ -96,8 +96,8 @@ fn application(
     Ok(Application { name: args.name.clone(), user, host_name, lifetime: lifetime.0 })
 }
 
-/// Returns the user of a certificate that is renewed. Anybody can make a certificate, so only one from the file's CAs vouches
-/// for its user.
+/// Returns the user of a certificate that is renewed. Anybody can make a certificate, so only one from the file's CAs
+/// vouches for its user.
 fn kept_user(old: &Certificate, tls: &Tls) -> Result<Option<String>, Finding> {
     let Some(user) = old.subject.common_name() else { return Ok(None) };
     let cas = client_authorities(tls);
@@ -149,8 +149,10 @@ fn say_what_was_written(
     console.note(format!("{verb} {certificate}{user}, valid until {until}."));
 
     console.note(match key {
-        ApplicationKey::New { .. } => format!("Give it to the application with {key_path} and {cas}. Keep the key out of git."),
-        ApplicationKey::Present(_) | ApplicationKey::Requested(_) => format!("Give it to the application with {cas}. The key stays the same."),
+        ApplicationKey::New { .. } => format!("Give it to the application with {key_path} and \
+            {cas}. Keep the key out of git."),
+        ApplicationKey::Present(_) | ApplicationKey::Requested(_) => format!("Give it to the \
+            application with {cas}. The key stays the same."),
         ApplicationKey::OfOldCertificate(_) => format!(
             "Give it to the application with {cas}. It is for the same key as before, which is not in that directory. \
              For a new key, delete the certificate and run this again."

@@ -31,10 +31,14 @@ pub(super) fn find(id: &str) -> Result<PathBuf, Finding> {
 
     let error = match found.as_slice() {
         [only] => return Ok(only.clone()),
-        [] => Code::NoSuchRun.error(format!("`{id}` is neither a file nor the id of a plan that you have applied on this machine"),
-        )
-        .detail("a run's journal stays with the user and the machine that ran it"),
-        _ => Code::NoSuchRun.error(format!("the ids of several plans begin with `{id}`"))
+        [] => Code::NoSuchRun
+            .error(format!(
+                "`{id}` is neither a file nor the id of a plan that you have applied on this \
+                 machine"
+            ))
+            .detail("a run's journal stays with the user and the machine that ran it"),
+        _ => Code::NoSuchRun
+            .error(format!("the ids of several plans begin with `{id}`"))
             .details(found.iter().map(|path| path.display())),
     };
     Err(error.help("list the runs with their ids: `etcdplan show`"))

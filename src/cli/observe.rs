@@ -39,7 +39,8 @@ pub(super) fn run(args: &ObserveArgs, console: Console) -> Result<Exit, Vec<Find
     console.print_json(&recording.to_json())
 }
 
-/// Records each cluster of a fleet, or the reason why that failed. Reports the failures, and returns the worst exit code.
+/// Records each cluster of a fleet, or the reason why that failed. Reports the failures, and returns the worst exit
+/// code.
 pub(crate) fn record_fleet(
     fleet: &Fleet,
     args: &ObserveArgs,

@@ -104,8 +104,8 @@ impl FleetRecording {
         self.by_file.is_empty()
     }
 
-    /// Returns the recording under the path of this file. A renamed file is recognized by its cluster's id or addresses,
-    /// or by its name if the cluster was down.
+    /// Returns the recording under the path of this file. A renamed file is recognized by its cluster's id or
+    /// addresses, or by its name if the cluster was down.
     pub(crate) fn of(&self, file: &FleetFile) -> Option<&RecordedCluster> {
         self.by_file.get(&file.real_path).or_else(|| {
             let wanted = file.wanted().ok()?;

@@ -8,7 +8,8 @@ use crate::model::cluster::observation::{LiveMember, Observation};
 use crate::model::etcd_config::{SettingName, SettingValues, UnsupportedSetting, urls};
 use crate::model::evidence::hosts::{HostFacts, MemberSites};
 
-/// The settings that clients notice, each with etcd's default. `differing_settings.rs` compares the limits of a request.
+/// The settings that clients notice, each with etcd's default. `differing_settings.rs` compares the limits of a
+/// request.
 const CLIENT_FACING: [(&str, &str); 11] = [
     ("ETCD_AUTH_TOKEN", "simple"),
     ("ETCD_CIPHER_SUITES", "the default"),

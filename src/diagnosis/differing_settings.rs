@@ -126,10 +126,19 @@ fn early_elections(examination: &Examination) -> Option<Finding> {
         listed(timings.filter(|(_, _, timeout)| *timeout == patience).map(|(member, ..)| member));
 
     (patience / HEARTBEATS < interval).then(|| {
-        Code::SettingsDifferAcrossMembers.problem(format!("the election timeout of {waiters} is too short for the heartbeat interval of {sender}"))
-            .detail(format!("as the leader, {sender} sends a heartbeat every {interval} ms, and an election starts after {patience} ms"))
+        Code::SettingsDifferAcrossMembers
+            .problem(format!(
+                "the election timeout of {waiters} is too short for the heartbeat interval of \
+                 {sender}"
+            ))
+            .detail(format!(
+                "as the leader, {sender} sends a heartbeat every {interval} ms, and an election \
+                 starts after {patience} ms"
+            ))
             .details(caveat(examination))
-            .detail(format!("limit: {HEARTBEATS} heartbeats in an election timeout (etcd's own rule)"))
+            .detail(format!(
+                "limit: {HEARTBEATS} heartbeats in an election timeout (etcd's own rule)"
+            ))
             .help(same_values_hint())
     })
 }

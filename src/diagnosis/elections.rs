@@ -85,8 +85,14 @@ pub(super) fn frequent_elections(examination: &Examination) -> Option<Finding> {
 
     let finding = finding(is_urgent, Code::FrequentLeaderChanges, message)
         .details(counts.chain(leaders).chain(requested).chain(late))
-        .detail(format!("limit: {CHANGES} in 15 minutes (etcd's mixin), or 2 in the window; `--window 5m` shows the recent rate"))
-        .help(Hint::new("find in etcd's log which member starts the elections or leader transfers").inspect(InspectionSubject::Log { pattern: "election|transfer" }));
+        .detail(format!(
+            "limit: {CHANGES} in 15 minutes (etcd's mixin), or 2 in the window; `--window 5m` \
+             shows the recent rate"
+        ))
+        .help(
+            Hint::new("find in etcd's log which member starts the elections or leader transfers")
+                .inspect(InspectionSubject::Log { pattern: "election|transfer" }),
+        );
     Some(finding)
 }
 

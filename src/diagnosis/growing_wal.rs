@@ -70,7 +70,10 @@ pub fn large_wal(
 
     finding(all.iter().any(|wal| wal.lacks_room), Code::WalTooLarge, message)
         .details(all.iter().map(|wal| &wal.evidence))
-        .detail("etcd keeps every write since its last raft snapshot, and at least `--max-wals` files; never delete one manually")
+        .detail(
+            "etcd keeps every write since its last raft snapshot, and at least `--max-wals` files; \
+             never delete one manually",
+        )
         .help(hint.run(HintSubcommand::Apply.with(flags)))
         .into()
 }

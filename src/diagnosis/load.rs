@@ -229,9 +229,15 @@ fn slow_watchers(examination: &Examination) -> Option<Finding> {
             (count > 0).then(|| format!("{member}: at least {count} throughout the window"))
         })?;
 
-    let finding = Code::SlowOrManyWatchers.problem(format!("watchers fall behind on {names}"))
+    let finding = Code::SlowOrManyWatchers
+        .problem(format!("watchers fall behind on {names}"))
         .details(evidence)
-        .detail("limit: no watcher may stay behind for the whole window (etcdplan's own); etcd cancels a watch that is behind the compacted revision")
-        .help("on that host, find the client with the longest send queue: `ss -tn 'sport = :2379'`");
+        .detail(
+            "limit: no watcher may stay behind for the whole window (etcdplan's own); etcd cancels \
+             a watch that is behind the compacted revision",
+        )
+        .help(
+            "on that host, find the client with the longest send queue: `ss -tn 'sport = :2379'`",
+        );
     Some(finding)
 }

@@ -13,9 +13,16 @@ pub(super) fn open_to_everybody(examination: &Examination) -> Option<Finding> {
         Some(format!("{member}: `{url}` has served a read without a certificate and a password"))
     })?;
 
-    Code::UnauthenticatedAccess.warning(format!("anybody who reaches {names} can read and change every key"))
+    Code::UnauthenticatedAccess
+        .warning(format!("anybody who reaches {names} can read and change every key"))
         .details(evidence)
-        .help("give every client a user and a role, and then turn authentication on: `etcdctl auth enable`")
-        .help("or give every client a certificate, use only https client URLs, and set `ETCD_TRUSTED_CA_FILE` and `ETCD_CLIENT_CERT_AUTH` in `host.env`")
+        .help(
+            "give every client a user and a role, and then turn authentication on: `etcdctl auth \
+             enable`",
+        )
+        .help(
+            "or give every client a certificate, use only https client URLs, and set \
+             `ETCD_TRUSTED_CA_FILE` and `ETCD_CLIENT_CERT_AUTH` in `host.env`",
+        )
         .into()
 }

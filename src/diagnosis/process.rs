@@ -58,8 +58,12 @@ pub(super) fn findings(examination: &Examination) -> Vec<Finding> {
 /// Reports the given members or URLs as accepting connections without answering. Returns `None` if there are none.
 pub(crate) fn unserved_connections(places: &[impl Display]) -> Option<Finding> {
     places.first()?;
-    let finding = Code::FileDescriptorsLow.problem(format!("new connections to {} get no answer", listed(places)))
-        .detail("the port is open: etcd may be at its limit of open files, be paused, or still wait for a quorum after its start")
+    let finding = Code::FileDescriptorsLow
+        .problem(format!("new connections to {} get no answer", listed(places)))
+        .detail(
+            "the port is open: etcd may be at its limit of open files, be paused, or still wait \
+             for a quorum after its start",
+        )
         .detail("at that limit, peers and connected clients keep working");
     Some(finding.help(clients_hint()).help(FILES_HELP))
 }
@@ -115,7 +119,8 @@ fn memory(examination: &Examination) -> Option<Finding> {
         cause.unwrap_or_default()
     );
     Some(Code::HighMemoryUsage.warning(message).details(evidence).detail(format!(
-        "etcd holds its watchers, in-flight responses, and the last `--snapshot-count` writes, but at least {KEPT_ENTRIES}"
+        "etcd holds its watchers, in-flight responses, and the last `--snapshot-count` writes, but \
+         at least {KEPT_ENTRIES}"
     )))
 }
 

@@ -153,12 +153,14 @@ fn uncompacted(examination: &Examination) -> Option<Finding> {
         ),
     };
 
-    let finding = Code::HistoryTooLarge.problem("nothing compacts the history, so the database grows until it is full")
+    let finding = Code::HistoryTooLarge
+        .problem("nothing compacts the history, so the database grows until it is full")
         .details([history.evidence, last])
         .details(unused.or(unseen))
         .details(examination.keyspace.as_ref().and_then(most_history))
         .detail(format!(
-            "limit: {MANY_REVISIONS} old revisions, or a history that is larger than both {} and the current values (etcdplan's own)",
+            "limit: {MANY_REVISIONS} old revisions, or a history that is larger than both {} and \
+             the current values (etcdplan's own)",
             Size(NOTABLE)
         ))
         .help(retention::compaction_hint());
@@ -215,7 +217,10 @@ fn large_prefix(examination: &Examination) -> Option<Finding> {
     let finding = finding(limit.is_reached(bytes), Code::PrefixDominatesData, message)
         .detail(format!("its {} keys take {} of {}", usage.keys, Size(bytes), Size(all)))
         .detail(limit.described)
-        .help(format!("list these keys, and ask their owner to delete some: `etcdctl get --prefix --keys-only --limit 20 -- {typed}`"));
+        .help(format!(
+            "list these keys, and ask their owner to delete some: `etcdctl get --prefix \
+             --keys-only --limit 20 -- {typed}`"
+        ));
     Some(finding)
 }
 
@@ -268,9 +273,15 @@ fn leases(examination: &Examination) -> Option<Finding> {
     }
 
     let finding = finding
-        .detail(format!("etcd revokes at most {REVOKE_RATE} leases per second, so keys may expire {} late", age(count / REVOKE_RATE)))
+        .detail(format!(
+            "etcd revokes at most {REVOKE_RATE} leases per second, so keys may expire {} late",
+            age(count / REVOKE_RATE)
+        ))
         .detail(format!("limit: {MANY_LEASES} (etcdplan's own)"))
-        .help("find the client by a lease's keys, and make it reuse leases: `etcdctl lease list`, `etcdctl lease timetolive --keys ID`");
+        .help(
+            "find the client by a lease's keys, and make it reuse leases: `etcdctl lease list`, \
+             `etcdctl lease timetolive --keys ID`",
+        );
     Some(finding)
 }
 
@@ -297,9 +308,13 @@ fn free_pages(examination: &Examination) -> Option<Finding> {
     let finding = finding(is_urgent, Code::DatabaseFragmented, message)
         .details(sizes)
         .detail(format!(
-            "limit: half of the file is free, and either {} are in use (etcd's mixin) or the file has reached half of the quota",
+            "limit: half of the file is free, and either {} are in use (etcd's mixin) or the file \
+             has reached half of the quota",
             Size(LARGE_DATABASE)
         ))
-        .help(Hint::new("shrink the files").run(HintSubcommand::Apply.with([HintFlag::Defragment { percent: 40 }])));
+        .help(
+            Hint::new("shrink the files")
+                .run(HintSubcommand::Apply.with([HintFlag::Defragment { percent: 40 }])),
+        );
     Some(finding)
 }

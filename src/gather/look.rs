@@ -161,9 +161,25 @@ pub(crate) async fn explain_silence(
                 "etcd is running: {hidden} of {} peer ports are open",
                 file.members.len()
             ))
-            .help(HintPremise::OtherEndpoints.say("if the file has new `clientURLs`, name a current client URL: `--endpoints`").asks(HintTask::PassEndpoints))
-            .help(HintPremise::FileOmitsMembers.say("if the file omits members that are down, write them into the file: etcd may be waiting for a quorum").asks(HintTask::ListMembers))
-            .help(HintTask::CorrectSetup.say("otherwise check `--listen-client-urls`, and the firewalls for the client port"));
+            .help(
+                HintPremise::OtherEndpoints
+                    .say(
+                        "if the file has new `clientURLs`, name a current client URL: \
+                         `--endpoints`",
+                    )
+                    .asks(HintTask::PassEndpoints),
+            )
+            .help(
+                HintPremise::FileOmitsMembers
+                    .say(
+                        "if the file omits members that are down, write them into the file: etcd \
+                         may be waiting for a quorum",
+                    )
+                    .asks(HintTask::ListMembers),
+            )
+            .help(HintTask::CorrectSetup.say(
+                "otherwise check `--listen-client-urls`, and the firewalls for the client port",
+            ));
     }
     why
 }

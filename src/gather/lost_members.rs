@@ -1,7 +1,8 @@
-//! Looks for what is left of the members that a recovery gives up. `planner/procedures/recovery/lost_members.rs` judges it.
+//! Looks for what is left of the members that a recovery gives up. `planner/procedures/recovery/lost_members.rs` judges
+//! it.
 //!
-//! An etcd that hangs, or has started without a quorum, answers no client, so no observation shows it. It forms a second
-//! cluster as soon as another lost member returns.
+//! An etcd that hangs, or has started without a quorum, answers no client, so no observation shows it. It forms a
+//! second cluster as soon as another lost member returns.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -51,7 +52,8 @@ pub(crate) async fn refusals(
     if !refused.is_empty()
         && let Ok(live) = cluster.look().await
     {
-        // Either the lost cluster is back, which makes the plan stale, or the new one serves and only needs its members.
+        // Either the lost cluster is back, which makes the plan stale, or the new one serves and only needs its
+        // members.
         let is_to_be_stopped =
             plan.purpose() == PlanPurpose::RollBack && live.cluster_id == plan.base.cluster_id;
         if live.leader.is_some() && !is_to_be_stopped {
@@ -66,7 +68,8 @@ pub(crate) async fn refusals(
     refused.into_iter().map(|(_, refusal)| refusal).collect()
 }
 
-/// Whether all that was found is an open port, which belongs to a member of the plan's new cluster that answers clients.
+/// Whether all that was found is an open port, which belongs to a member of the plan's new cluster that answers
+/// clients.
 fn is_port_of_successor(plan: &Plan, traces: &LostMemberTraces, live: &Observation) -> bool {
     let PeerPort::Unidentified(url) = &traces.port else { return false };
     let answers_there = |member: &LiveMember| {

@@ -39,7 +39,8 @@ pub struct DiskReading {
 }
 
 impl DiskReading {
-    /// Whether the reading is recent, and each host that it lacks is still as it was. One that is back may have newer data.
+    /// Whether the reading is recent, and each host that it lacks is still as it was. One that is back may have newer
+    /// data.
     async fn is_current(
         &self,
         topology: &Topology,

@@ -214,7 +214,8 @@ pub trait Etcd: Clock + Sized {
     /// silence.
     fn continue_silence(&self, earlier: &Silence);
 
-    /// Whether something accepts connections at a URL. If a background poll of that URL still times out, this does not wait.
+    /// Whether something accepts connections at a URL. If a background poll of that URL still times out, this does not
+    /// wait.
     fn accepts_connections(&self, url: &Url) -> impl Future<Output = bool>;
 
     /// Returns the addresses of a host name.
@@ -234,7 +235,8 @@ pub trait Etcd: Clock + Sized {
         std::future::ready(None)
     }
 
-    /// Whether the cluster lists this member as a learner now. Unlike an observation, this does not wait for that member.
+    /// Whether the cluster lists this member as a learner now. Unlike an observation, this does not wait for that
+    /// member.
     fn is_learner(&self, member: MemberId) -> impl Future<Output = bool>;
 
     /// Appends an entry to the raft log that changes nothing. Whether it arrives is not checked.
@@ -273,7 +275,8 @@ pub trait Etcd: Clock + Sized {
     /// checked. The error is etcd's message.
     fn delete_key(&self, key: &str) -> impl Future<Output = Result<(), String>>;
 
-    /// Writes a key's current value again, through the member at this endpoint and no other. It never changes the value.
+    /// Writes a key's current value again, through the member at this endpoint and no other. It never changes the
+    /// value.
     fn rewrite_key_through(
         &self,
         endpoint: &Url,

@@ -1,5 +1,5 @@
-//! The events of the log for bug reports: what was asked of members, hosts and programs, and how each request has ended.
-//! `cli/bug_report.rs` writes them.
+//! The events of the log for bug reports: what was asked of members, hosts and programs, and how each request has
+//! ended. `cli/bug_report.rs` writes them.
 //!
 //! No caller passes a script, an input, an output or the body of a request, because those hold secrets by design.
 //! Standard error may hold them by accident, so the known secrets are redacted from every line.

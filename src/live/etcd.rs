@@ -101,7 +101,8 @@ pub struct Cluster {
 /// The client's mutable state: its connections, and the cached results of earlier observations and calls.
 #[derive(Default)]
 struct ClientState {
-    /// Why the members accept none of the hosts' certificates. Every observation fails with it, until the client has others.
+    /// Why the members accept none of the hosts' certificates. Every observation fails with it, until the client has
+    /// others.
     rejection: Option<Finding>,
     connections: BTreeMap<Url, MemberConnection>,
     /// The last status of each endpoint, and when it arrived.

@@ -62,7 +62,8 @@ pub(crate) fn is_in_use(data_dir: &Path) -> bool {
     is_locked(&data_dir.join("member/snap/db")).unwrap_or(false)
 }
 
-/// Whether a `member` directory has a database that is not known to be unused. A failed first start leaves an unused one.
+/// Whether a `member` directory has a database that is not known to be unused. A failed first start leaves an unused
+/// one.
 pub(crate) fn has_used_database(member: &Path) -> bool {
     let path = member.join("snap/db");
     BoltDatabase::open(&path).map_or(path.exists(), |database| database.index() > 0)
@@ -301,13 +302,15 @@ impl SnapAndWalDirs {
     /// Builds the refusal for data without a WAL.
     fn has_no_log(&self) -> Finding {
         let place = self.wal.display();
-        Code::FileDiffersFromDisks.refusal(format!("`{place}` has no write-ahead log (WAL), so the member that owns the data is unknown"))
+        Code::FileDiffersFromDisks.refusal(format!("`{place}` has no write-ahead log (WAL), so the \
+            member that owns the data is unknown"))
             .help(if self.wal == self.snapshots.with_file_name("wal") {
                 "if etcd runs with `--wal-dir`, set `host.walDir` to that directory in the topology file"
             } else {
                 "check that its disk is mounted, and that this is the directory of etcd's `--wal-dir`"
             })
-            .help(format!("if the log is lost: make an empty directory `{place}`, and run this again"))
+            .help(format!("if the log is lost: make an empty directory `{place}`, and run this \
+                again"))
     }
 }
 

@@ -1,7 +1,7 @@
 //! Reads and edits etcd's settings on a host: which values etcd gets, and in which files they are stored.
 //!
-//! Everything here is a pure function of [`FetchedFiles`], which the probe has fetched. [`SystemdService`] reads a systemd
-//! unit, [`EtcdPod`] the manifest of a static pod, and [`ComposeProject`] the files of Docker Compose. An edit
+//! Everything here is a pure function of [`FetchedFiles`], which the probe has fetched. [`SystemdService`] reads a
+//! systemd unit, [`EtcdPod`] the manifest of a static pod, and [`ComposeProject`] the files of Docker Compose. An edit
 //! replaces byte ranges, and is accepted only if reading the result gives the expected settings.
 
 mod compose;

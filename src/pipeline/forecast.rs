@@ -145,37 +145,58 @@ impl MergeForecast {
         let is_stopped = target.open_reviews().any(|review| review.stop_age.is_some());
 
         let included = format!(
-            "the plan here includes the change of {requests}, which may still be pending. If this {} undoes a part of that change, plan again after its rollout",
+            "the plan here includes the change of {requests}, which may still be pending. If this \
+             {} undoes a part of that change, plan again after its rollout",
             job.noun
         );
 
         match verdict {
             RolloutDecision::Stop(StopReason::Unwell) if target.is_in_push => {
                 self.hold.get_or_insert(format!("Held back by {file}."));
-                Some("it is not healthy, and holds back the clusters after it until it is repaired".to_owned())
+                Some(
+                    "it is not healthy, and holds back the clusters after it until it is repaired"
+                        .to_owned(),
+                )
             }
             RolloutDecision::Stop(StopReason::Stopped | StopReason::FailedBefore) if is_running => {
                 self.hold.get_or_insert(format!("Waits for {requests}."));
                 Some(if target.is_in_push {
-                    format!("{included}. **If that rollout stops, a merge after the stop resumes it for this cluster**")
+                    format!(
+                        "{included}. **If that rollout stops, a merge after the stop resumes it \
+                         for this cluster**"
+                    )
                 } else {
-                    format!("{requests} is being applied. If its run stops, this cluster holds back all after it until somebody resumes the rollout")
+                    format!(
+                        "{requests} is being applied. If its run stops, this cluster holds back \
+                         all after it until somebody resumes the rollout"
+                    )
                 })
             }
             RolloutDecision::Stop(StopReason::Reverted) => {
-                let held = names(&target.held_reviews().filter_map(|review| review.request).collect(), job);
+                let held = names(
+                    &target.held_reviews().filter_map(|review| review.request).collect(),
+                    job,
+                );
                 self.hold.get_or_insert(format!("Held back by {held}."));
                 Some(format!(
-                    "it still waits for the change of {held}, which is reverted in an earlier cluster. Runs stop here until you revert that change here too, or resume the rollout to apply it"
+                    "it still waits for the change of {held}, which is reverted in an earlier \
+                     cluster. Runs stop here until you revert that change here too, or resume \
+                     the rollout to apply it"
                 ))
             }
             RolloutDecision::Stop(_) if !open.is_empty() => {
                 self.hold.get_or_insert(format!("Held back by {requests}."));
-                Some(format!("the rollout of {requests} has not got past this cluster, which holds back all after it"))
+                Some(format!(
+                    "the rollout of {requests} has not got past this cluster, which holds back all \
+                     after it"
+                ))
             }
-            RolloutDecision::Apply if target.is_in_push && is_stopped && !awaited.is_empty() => Some(format!(
-                "the rollout of {requests} has stopped. **The merge resumes it for this cluster,** with the plan below"
-            )),
+            RolloutDecision::Apply if target.is_in_push && is_stopped && !awaited.is_empty() => {
+                Some(format!(
+                    "the rollout of {requests} has stopped. **The merge resumes it for this \
+                     cluster,** with the plan below"
+                ))
+            }
             RolloutDecision::Apply if !awaited.is_empty() => {
                 let when = if self.hold.is_some() {
                     "once nothing holds it back, the next run"
@@ -187,10 +208,18 @@ impl MergeForecast {
                 if self.hold.is_none() && !target.is_in_push {
                     self.applies.extend(&awaited);
                 }
-                Some(if target.is_in_push { included } else { format!("{when} also applies the change of {requests}") })
+                Some(if target.is_in_push {
+                    included
+                } else {
+                    format!("{when} also applies the change of {requests}")
+                })
             }
             RolloutDecision::Apply if target.live.as_ref().is_some_and(|live| !live.is_sound) => {
-                Some("it is not healthy. Unless its change repairs that, it holds back the clusters after it".to_owned())
+                Some(
+                    "it is not healthy. Unless its change repairs that, it holds back the clusters \
+                     after it"
+                        .to_owned(),
+                )
             }
             // This pull request reverts a pending change, which its rollout may still apply before the merge.
             RolloutDecision::Done if target.is_in_push && target.waits() => Some(included),

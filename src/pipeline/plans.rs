@@ -30,8 +30,8 @@ pub(super) struct PullRequestPlans<'f> {
 }
 
 impl<'f> PullRequestPlans<'f> {
-    /// Plans and reports the clusters that the pull request touches. Outside a merge queue, the other clusters are planned
-    /// too, because the run after the merge also applies their pending changes.
+    /// Plans and reports the clusters that the pull request touches. Outside a merge queue, the other clusters are
+    /// planned too, because the run after the merge also applies their pending changes.
     pub(super) fn new(
         fleet: &'f Fleet,
         args: &PlanArgs,

@@ -94,7 +94,9 @@ fn check_queue(
 
     Ok(named(planned.own().filter(is_unshown)).map(|files| {
         let words = format!(
-            "In the queue, {files} would get a change that the comment of {} {number} did not show. Once the pull requests ahead of it are merged, update its branch, and review the new plan.",
+            "In the queue, {files} would get a change that the comment of {} {number} did not \
+             show. Once the pull requests ahead of it are merged, update its branch, and review \
+             the new plan.",
             job.noun
         );
         (words, Exit::Stale)
@@ -216,7 +218,8 @@ fn notice(
 
     let words = match (named(grown.into_iter()), named(first.into_iter())) {
         (Some(files), _) => format!(
-            "**The plan for {files} now does more,** and the cluster has changed since the last plan. The diff of the files does not show that."
+            "**The plan for {files} now does more,** and the cluster has changed since the last \
+             plan. The diff of the files does not show that."
         ),
         (None, Some(files)) if !job.approvals(number)?.is_empty() => {
             format!("**There is now a plan for {files}.** There was none at the last approval.")
@@ -282,14 +285,17 @@ fn deleted(
         }
     }
 
-    let words = "A cluster without a file keeps running, and is no longer checked. To destroy it, use the manual run before you merge.";
+    let words = "A cluster without a file keeps running, and is no longer checked. To destroy it, \
+        use the manual run before you merge.";
     Ok((!files.is_empty())
         .then(|| alert("WARNING", &[format!("**Deleted:** {}", spans(&files)), words.to_owned()])))
 }
 
 /// Builds a note about the cluster files that the pull request adds.
 fn added(planned: &PullRequestPlans<'_>) -> Option<String> {
-    let words = "A new file has no recording yet, so the merge changes nothing in its cluster. If that cluster does not exist or differs from the file, the rollout stops there until you apply it with the manual run.";
+    let words = "A new file has no recording yet, so the merge changes nothing in its cluster. If \
+        that cluster does not exist or differs from the file, the rollout stops there until you \
+        apply it with the manual run.";
     let files = &planned.new_files;
     (!files.is_empty())
         .then(|| alert("NOTE", &[format!("**New:** {}", spans(files)), words.to_owned()]))

@@ -1,6 +1,7 @@
 //! The recordings that the `record` job has stored, and whether one may stand in for its cluster in a pull request.
 //!
-//! A recording decides only what a comment shows. The merge plans again on the live cluster, and applies no more than that.
+//! A recording decides only what a comment shows. The merge plans again on the live cluster, and applies no more than
+//! that.
 
 use crate::base::amount::{age, date, now, seconds};
 use crate::base::finding::{Code, Finding};

@@ -84,8 +84,8 @@ pub(super) fn caught_up(cluster: &mut ClusterModel) {
     behind.for_each(|member| member.health = Health::Healthy);
 }
 
-/// Marks the running voters as healthy in the outage that a step of this `member` has caused. They only wait for its start,
-/// and the plan's later steps find them with a leader.
+/// Marks the running voters as healthy in the outage that a step of this `member` has caused. They only wait for its
+/// start, and the plan's later steps find them with a leader.
 pub(super) fn only_waiting_for(member: &Name, cluster: &mut ClusterModel) {
     cluster.disturbances.remove(&Disturbance::Election);
     for (name, waiting) in &mut cluster.members {

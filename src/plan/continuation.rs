@@ -89,12 +89,14 @@ impl Plan {
         self.requires.continues.as_ref()?.outage_of
     }
 
-    /// Returns what a plan with this purpose is for in its cluster. A change stays one in the outage that it has caused.
+    /// Returns what a plan with this purpose is for in its cluster. A change stays one in the outage that it has
+    /// caused.
     pub(crate) fn purpose_for(&self, purpose: PlanPurpose) -> PlanPurpose {
         if self.outage_of().is_some() { purpose } else { purpose.for_cluster(&self.base) }
     }
 
-    /// Returns the members whose hosts the plan works on: also the removed ones, and one that is moving at its old address.
+    /// Returns the members whose hosts the plan works on: also the removed ones, and one that is moving at its old
+    /// address.
     pub(crate) fn members_on_hosts(&self) -> Observation {
         let mut all = self.base.clone();
         for member in &mut all.members {

@@ -87,9 +87,17 @@ pub(crate) fn refuse_other_owner(
         Ok(InspectedData::Found(found)) => found.disk,
         Err(unread) if takes_data => {
             return Err(unread
-                .detail("the data was left in place, because the `check` program does not show which member owns it")
+                .detail(
+                    "the data was left in place, because the `check` program does not show which \
+                     member owns it",
+                )
                 .help(
-                    HintPremise::HostIsLeft.say("if the data belongs to this member, move it away manually, and run the same command again").asks(HintTask::MoveForeignData),
+                    HintPremise::HostIsLeft
+                        .say(
+                            "if the data belongs to this member, move it away manually, and run \
+                             the same command again",
+                        )
+                        .asks(HintTask::MoveForeignData),
                 ));
         }
         // A stop can be undone, so it does not wait for a host that cannot be inspected.

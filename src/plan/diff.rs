@@ -153,8 +153,8 @@ pub(crate) fn with_pending(
             _ => (ChangeKind::Replace, "the file has another member instead"),
         };
 
-        // A member that is new or was down runs beside the old one for a while. If a running member stays, its own refusal
-        // says the same.
+        // A member that is new or was down runs beside the old one for a while. If a running member stays, its own
+        // refusal says the same.
         if !keeps_a_version && let Some(old) = old {
             refusals.extend(refuse_version(&old.to_string().into(), old, topology, live));
         }

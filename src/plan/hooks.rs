@@ -4,8 +4,8 @@
 //! install -> check the host -> beforeStop -> beforeReboot -> observe, judge -> the step -> afterStart
 //! ```
 //!
-//! `install_hook.rs` decides when `install` is due, and `prepare_hook.rs` when `prepare` is. The plan shows the hooks for the cluster as it was planned. A run
-//! calls the same functions with the current state of the cluster.
+//! `install_hook.rs` decides when `install` is due, and `prepare_hook.rs` when `prepare` is. The plan shows the hooks
+//! for the cluster as it was planned. A run calls the same functions with the current state of the cluster.
 
 use std::collections::BTreeSet;
 

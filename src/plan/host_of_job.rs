@@ -4,7 +4,8 @@ use crate::model::evidence::hosts::{HostFacts, MemberSite, MemberSites};
 use crate::plan::job::Job;
 
 impl Job {
-    /// The site at which the job works. A member starts at the location in its entry, and stops at its current location.
+    /// The site at which the job works. A member starts at the location in its entry, and stops at its current
+    /// location.
     pub(crate) fn site<'s>(&self, sites: &'s MemberSites) -> Option<&'s MemberSite> {
         let of_member = self.live.as_ref().and_then(|live| sites.of_member(live.id));
         let of_entry = self.entry.as_ref().and_then(|entry| sites.of_entry(&entry.name));

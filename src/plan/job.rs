@@ -277,7 +277,8 @@ impl Job {
         if let Op::MoveData { from, .. } = self.op() { from } else { self.place() }
     }
 
-    /// Returns the only changes that the job may write, or `None` if it gets the file's settings unchecked, or writes none.
+    /// Returns the only changes that the job may write, or `None` if it gets the file's settings unchecked, or writes
+    /// none.
     pub(crate) fn approved_settings(&self, topology: &Topology) -> Option<&[SettingChange]> {
         let may_write = topology.host.settings == SettingsPolicy::Write;
         self.approval.settings.as_deref().filter(|_| may_write)

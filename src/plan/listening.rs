@@ -43,7 +43,8 @@ impl Traffic {
         }
     }
 
-    /// Returns the URLs of an entry that its own etcd serves over the network. Sockets and shared services are left out.
+    /// Returns the URLs of an entry that its own etcd serves over the network. Sockets and shared services are left
+    /// out.
     pub(crate) fn own_urls(self, entry: &MemberSpec, topology: &Topology) -> Urls {
         let all = match self {
             Self::Client => entry.client_urls.without(&topology.services()),
@@ -103,8 +104,8 @@ impl Traffic {
 }
 
 impl Listening {
-    /// Compares a URL with the listeners. If its host may be another address than the listener's, as with a host name or
-    /// behind NAT, any listener on its port counts, except one on localhost.
+    /// Compares a URL with the listeners. If its host may be another address than the listener's, as with a host name
+    /// or behind NAT, any listener on its port counts, except one on localhost.
     pub(crate) fn at(url: &Url, listeners: &Urls, is_own_address: bool) -> Self {
         let is_indirect = url.has_host_name() || !is_own_address;
         let is_there = |listener: &&Url| {

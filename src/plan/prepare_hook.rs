@@ -1,8 +1,8 @@
 //! Decides which hosts are prepared, before which step, and what the `prepare` hook is told.
 //!
-//! The hook, or else the file's `install` and `tls` sections, are for each host on which the plan starts a member that has no data there. The plan names those members
-//! whether or not the hosts were read, so its `changeID` does not depend on them. `start_obstacles/unprepared.rs` decides
-//! whether a host still needs the hook.
+//! The hook, or else the file's `install` and `tls` sections, are for each host on which the plan starts a member that
+//! has no data there. The plan names those members whether or not the hosts were read, so its `changeID` does not
+//! depend on them. `start_obstacles/unprepared.rs` decides whether a host still needs the hook.
 
 use std::collections::BTreeSet;
 
@@ -77,7 +77,8 @@ impl Plan {
         self.hosts.as_ref().map_or(&[], |hosts| &hosts.unprepared)
     }
 
-    /// Whether the settings to write for a member are worked out again: once its host was read, or the `prepare` hook has run.
+    /// Whether the settings to write for a member are worked out again: once its host was read, or the `prepare` hook
+    /// has run.
     ///
     /// An installer also rewrites the files of other new members, and those of the peers that they inherit from. A
     /// recovery is checked as a whole, so its first member counts too.
@@ -87,8 +88,9 @@ impl Plan {
                 && (self.prepares(member) || self.is_recovery()))
     }
 
-    /// Returns the part of the plan to check again around the `prepare` hook. `checked` is the result of the last check,
-    /// and has the settings that were approved. If the driver reads no hosts, those of `called` count as prepared.
+    /// Returns the part of the plan to check again around the `prepare` hook. `checked` is the result of the last
+    /// check, and has the settings that were approved. If the driver reads no hosts, those of `called` count as
+    /// prepared.
     pub(crate) fn to_check_again(
         &self,
         now: &Observation,

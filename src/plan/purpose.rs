@@ -15,7 +15,8 @@ pub enum PlanPurpose {
     Recovery,
     /// Stops a cluster that has a quorum, and restores a backup in its place.
     RollBack,
-    /// Only replaces rejected certificates or an expired CA, without which the cluster cannot be observed or changed. It takes no lock.
+    /// Only replaces rejected certificates or an expired CA, without which the cluster cannot be observed or changed.
+    /// It takes no lock.
     Renewal,
     /// Creates a cluster. The plan's `base` has only the first member, which has never run.
     Bootstrap,

@@ -1,4 +1,5 @@
-//! Which quota each start of a plan will run with, and on how large a database. `plan/step_safety/quota.rs` judges that.
+//! Which quota each start of a plan will run with, and on how large a database. `plan/step_safety/quota.rs` judges
+//! that.
 
 use std::collections::BTreeMap;
 
@@ -194,7 +195,10 @@ impl Plan {
 
     /// Whether a backup will take the place of the observed data.
     pub(crate) fn awaits_backup(&self, live: &Observation) -> bool {
-        self.has_step(|op| matches!(op, Op::Restore { from: Origin::Backup { .. }, cluster, .. } if *cluster != live.cluster_id))
+        self.has_step(|op| {
+            let Op::Restore { from: Origin::Backup { .. }, cluster, .. } = op else { return false };
+            *cluster != live.cluster_id
+        })
     }
 }
 

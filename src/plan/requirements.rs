@@ -65,7 +65,8 @@ pub(crate) struct Requirements {
     /// `topology` has `(withheld)` for values that look secret. They are read from the topology file.
     #[serde(skip_serializing_if = "json::is_default")]
     pub(crate) withheld_values: bool,
-    /// The salted bcrypt digests of the secrets in `host.env`, by member. The topology file must still have these values.
+    /// The salted bcrypt digests of the secrets in `host.env`, by member. The topology file must still have these
+    /// values.
     #[serde(skip_serializing_if = "json::is_default")]
     pub(crate) secret_digests: SecretDigests,
     /// A step enables or cancels a downgrade.
@@ -146,8 +147,8 @@ pub(crate) struct Requirements {
 pub(crate) enum DefaultsScope {
     /// Whatever the hosts had before: in a bootstrap, or in a copy of another cluster.
     AnyHosts,
-    /// Only if no host has a member's settings. Otherwise a restore continues their cluster, whose clients must still get
-    /// in.
+    /// Only if no host has a member's settings. Otherwise a restore continues their cluster, whose clients must still
+    /// get in.
     BareHosts,
 }
 
@@ -196,8 +197,8 @@ impl Plan {
         self.purpose = self.requires.purpose(self);
     }
 
-    /// Gives the topology only the hooks and permissions that this plan uses. A plan stores no others, and must mean the
-    /// same when it is read back.
+    /// Gives the topology only the hooks and permissions that this plan uses. A plan stores no others, and must mean
+    /// the same when it is read back.
     pub(crate) fn limit_topology_to_requirements(&mut self) {
         let Self { topology, requires, .. } = self;
         topology.hooks.clone_from(&requires.hooks);
@@ -236,8 +237,8 @@ impl Plan {
         self.findings.iter().any(|finding| finding.severity > Severity::Warning)
     }
 
-    /// Whether `apply` has steps to perform, certificates to write, keys to delete, hooks to run or API servers to start. A
-    /// plan without steps has hooks only if a member is still out of service.
+    /// Whether `apply` has steps to perform, certificates to write, keys to delete, hooks to run or API servers to
+    /// start. A plan without steps has hooks only if a member is still out of service.
     pub fn needs_run(&self) -> bool {
         !self.steps.is_empty()
             || self.changes_tls_files()

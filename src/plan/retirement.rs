@@ -37,7 +37,8 @@ impl Retirement<'_> {
         Hint::new("recover the cluster, which may lose the latest writes").run(command).next()
     }
 
-    /// Returns the edit that gives [`edited_file`](Self::edited_file). Returns `None` if the file has none of the members.
+    /// Returns the edit that gives [`edited_file`](Self::edited_file). Returns `None` if the file has none of the
+    /// members.
     pub(crate) fn edit(&self) -> Option<Hint> {
         let entries: Vec<_> =
             self.members.iter().filter(|name| self.file.member(name).is_some()).collect();

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! git ──────> the requests that have touched each file ─┐
-//! clusters ─> each plan, its health, its last change ───┼─ decide ─> for each cluster: pass, apply, or stop and say why
+//! clusters ─> each plan, its health, its last change ───┼─ decide ─> for each cluster: pass, apply or stop
 //! comments ─> what was shown, is done, or has stopped ──┘
 //! ```
 //!

@@ -168,7 +168,8 @@ pub(crate) fn is_this_cluster(topology: &Topology, live: &Observation) -> Result
     if let Some(second) = live.disturbance(Disturbance::SecondCluster) {
         let is_default = live.cluster_id == DEFAULT_IDS.cluster;
         return Err(second.details(is_default.then_some(
-            "every etcd that first ran unconfigured has this id, so a package may have started them: see `etcdplan explain W0735`",
+            "every etcd that first ran unconfigured has this id, so a package may have started \
+             them: see `etcdplan explain W0735`",
         )));
     }
 
@@ -305,6 +306,17 @@ pub(super) fn is_not_pinned(topology: &Topology) -> Result<(), Finding> {
     Err(Code::BootstrapFileHasIds
         .refusal("the file names an existing cluster, but that cluster does not answer")
         .details(ids)
-        .help(HintPremise::ClusterIsLeft.when("to bring that cluster back").run(HintSubcommand::Recover))
-        .help(HintPremise::ClusterIsGone.say("if the cluster is gone and nobody needs its data: delete these ids from the file").asks(HintTask::DeleteIds)))
+        .help(
+            HintPremise::ClusterIsLeft
+                .when("to bring that cluster back")
+                .run(HintSubcommand::Recover),
+        )
+        .help(
+            HintPremise::ClusterIsGone
+                .say(
+                    "if the cluster is gone and nobody needs its data: delete these ids from the \
+                     file",
+                )
+                .asks(HintTask::DeleteIds),
+        ))
 }

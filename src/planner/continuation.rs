@@ -1,7 +1,7 @@
 //! What an unfinished apply means for a new plan: whether the command continues its change, and which work is pending.
 //!
-//! The plan is always made for the cluster as it is now. The same file and flags continue the change, and any others end
-//! it. A clean-up, a move that has begun, and the restart after a new peer URL stay pending either way.
+//! The plan is always made for the cluster as it is now. The same file and flags continue the change, and any others
+//! end it. A clean-up, a move that has begun, and the restart after a new peer URL stay pending either way.
 
 mod flags;
 mod notices;
@@ -122,8 +122,8 @@ pub(super) fn require(draft: &mut PlanDraft, planner: Planner<'_>, keeps_to_revi
     });
 }
 
-/// Returns the members that must restart although they may look done, each with the reason. The file, the record and the
-/// hosts show all other restarts, unless a member is down.
+/// Returns the members that must restart although they may look done, each with the reason. The file, the record and
+/// the hosts show all other restarts, unless a member is down.
 pub(super) fn restarts(planner: Planner<'_>) -> BTreeMap<Name, &'static str> {
     let Some(open) = planner.open else { return BTreeMap::new() };
     let live = &planner.recording.live;

@@ -1,7 +1,7 @@
 //! What still differs from the file after an `apply -f` has done all of its steps.
 //!
-//! A repair, a start in an outage or a continued apply may cover only a part of the file, and a new member may start with
-//! another etcd than planned.
+//! A repair, a start in an outage or a continued apply may cover only a part of the file, and a new member may start
+//! with another etcd than planned.
 
 use std::collections::BTreeSet;
 
@@ -21,8 +21,8 @@ use crate::planner::inputs::Planner;
 use crate::planner::request::{PlanRequest, PlanTask};
 
 impl PlanRequest {
-    /// Whether the command is to make the cluster match the whole file. Reboots and upkeep leave the file's changes out,
-    /// and the `plan` of a new cluster names the entries that it leaves out.
+    /// Whether the command is to make the cluster match the whole file. Reboots and upkeep leave the file's changes
+    /// out, and the `plan` of a new cluster names the entries that it leaves out.
     pub fn asks_for_whole_file(&self, plan: &Plan) -> bool {
         match &self.task {
             PlanTask::Change(asked) => !asked.reboots,

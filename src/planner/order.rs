@@ -58,7 +58,8 @@ pub(crate) fn find_safest(
             return safest.ok_or(search.obstacles);
         };
 
-        // Going from two voters to one leaves can-lose at 0, so it passes every floor, although it leaves a single copy.
+        // Going from two voters to one leaves can-lose at 0, so it passes every floor, although it leaves a single
+        // copy.
         let copies = fewest_healthy_voters(&base, &order);
         if safest.as_ref().is_none_or(|earlier| fewest_healthy_voters(&base, earlier) <= copies) {
             safest = Some(order);
@@ -101,8 +102,8 @@ struct LiveMemberProperties {
     data_differs: bool,
 }
 
-/// A class of nodes that are interchangeable in an order. A [`NodeProperties`] is represented by the index of the first node
-/// that has it.
+/// A class of nodes that are interchangeable in an order. A [`NodeProperties`] is represented by the index of the first
+/// node that has it.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct EquivalenceClass {
     own: usize,

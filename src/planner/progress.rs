@@ -5,7 +5,7 @@
 //! | Is a step done? | `done.rs` |
 //! | Is the plan stale? | `stale/` |
 //! | At which step does a run continue? | `plan/resume_at_step.rs` |
-//! | What has an unfinished apply left to do? | `model/record/remaining.rs`, and as facts for the planner, `still_pending.rs` |
+//! | What has an unfinished apply left to do? | `still_pending.rs`, from `model/record/remaining.rs` |
 //! | Where is a member whose move was interrupted? | `interrupted_move.rs` |
 
 pub(crate) mod done;
@@ -107,7 +107,8 @@ impl<'p> Progress<'p> {
         let cluster = self.cluster();
         let expected = cluster.voters().filter(|(name, _)| !does_without(self.plan, name));
         let running = expected.filter(|(_, voter)| voter.health.may_run()).count();
-        // A plan that ends a cluster stops the members regardless of their state, and an earlier run may already have stopped them.
+        // A plan that ends a cluster stops the members regardless of their state, and an earlier run may already have
+        // stopped them.
         let could_answer = Standing { healthy: running, ..cluster.standing() }.has_quorum()
             && !self.plan.ends_cluster(cluster.id);
         // Members that reject our connection may still have a quorum.

@@ -32,8 +32,10 @@ pub(crate) fn add_to(draft: &mut PlanDraft, hooks: &Hooks, evidence: &Evidence) 
         } else {
             "this plan runs no hooks, because they may need the cluster"
         };
-        draft.add([Code::RecoverySkipsHooks.warning(message)
-            .help(HintPremise::Later.say("if an earlier apply has left a member out of service, run `afterStart` for it manually afterwards"))]);
+        draft.add([Code::RecoverySkipsHooks.warning(message).help(HintPremise::Later.say(
+            "if an earlier apply has left a member out of service, run `afterStart` for it \
+             manually afterwards",
+        ))]);
     }
     if draft.is_recovery() || draft.purpose() == PlanPurpose::Destroy {
         return;
@@ -81,8 +83,8 @@ pub(crate) fn restart_after_install_hook(draft: &mut PlanDraft, untried: &Instal
     }
 }
 
-/// Requires an install before each start on a host whose etcd may never have run, or is not the pinned one. Warns of the
-/// members that the plan leaves with an untried one.
+/// Requires an install before each start on a host whose etcd may never have run, or is not the pinned one. Warns of
+/// the members that the plan leaves with an untried one.
 pub(crate) fn require_install(
     draft: &mut PlanDraft,
     Evidence { installs: untried, hosts, .. }: &Evidence,

@@ -1,4 +1,5 @@
-//! Names the situation that a command finds. It decides which evidence is gathered, and which planner proposes the steps.
+//! Names the situation that a command finds. It decides which evidence is gathered, and which planner proposes the
+//! steps.
 
 use crate::model::cluster::member::Health;
 use crate::model::cluster::observation::{LiveMember, Observation};

@@ -249,8 +249,12 @@ fn no_certificate(plan: &Plan, change: &Change) -> Option<Finding> {
         entry.name,
         lacking.join(" and no ")
     );
-    let finding = Code::NewMemberLacksCertificate.warning(message)
-        .detail("etcd does not start without a certificate, so the host's own settings or your start program must provide one")
+    let finding = Code::NewMemberLacksCertificate
+        .warning(message)
+        .detail(
+            "etcd does not start without a certificate, so the host's own settings or your start \
+             program must provide one",
+        )
         .help("write the paths of its certificate, its key and the CA into `host.env`");
     Some(finding)
 }

@@ -181,7 +181,10 @@ impl TopologyFileWriter {
             self.line("policy:");
         }
         if may_lack_settings {
-            self.line("  allowReverts: false             # delete this line once host.env has all that earlier applies set");
+            self.line(
+                "  allowReverts: false             # delete this line once host.env has all that \
+                 earlier applies set",
+            );
         }
         if has_unread_host {
             self.line("  refresh: false                  # a host could not be read; delete this line once all can");

@@ -20,7 +20,8 @@ pub(super) enum StepFallback {
     MoveLeaderToTrusted,
     /// Starts the member on its old host if copying its data fails. See `Run::action_for`.
     UndoMove,
-    /// Renames the data instead of deleting it, if it cannot be verified. See `planner/host_readiness/delete_or_rename_data.rs`.
+    /// Renames the data instead of deleting it, if it cannot be verified. See
+    /// `planner/host_readiness/delete_or_rename_data.rs`.
     RenameData,
     /// Renames data that is known to be unverifiable.
     RenameUnseenData,

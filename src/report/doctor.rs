@@ -270,7 +270,13 @@ impl DoctorReport {
         let summary = match self.examination.window_seconds {
             Some(seconds) if depth == Depth::Normal => {
                 let members = counted(self.examination.speeds().count(), "member");
-                vec![format!("Measured {members} for {seconds} s. `-v` shows all figures, and the notes in full.").into()]
+                vec![
+                    format!(
+                        "Measured {members} for {seconds} s. `-v` shows all figures, and the notes \
+                         in full."
+                    )
+                    .into(),
+                ]
             }
             _ => tables::summary(&self.examination),
         };

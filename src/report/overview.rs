@@ -188,8 +188,8 @@ fn tolerance(changed: &[&OverviewCluster]) -> Option<String> {
     })
 }
 
-/// Builds the table from the rows of [`OverviewCluster::row`]. Clusters that would stop a rollout come first, and then the
-/// others in rollout order.
+/// Builds the table from the rows of [`OverviewCluster::row`]. Clusters that would stop a rollout come first, and then
+/// the others in rollout order.
 pub(super) fn table(mut rows: Vec<(&OverviewCluster, Row)>) -> Section {
     rows.sort_by_key(|(cluster, _)| (cluster.outcome > PlanningOutcome::Down, cluster.position));
     let mut rows: Vec<_> = rows.into_iter().map(|(_, row)| row).collect();

@@ -40,7 +40,8 @@ pub(crate) fn complete(findings: &mut [Finding], file: &str, connection: &[Strin
     }
 }
 
-/// Completes the arguments of `issue`. It connects to nothing, and a rule gives its `--out` as seen from the topology file.
+/// Completes the arguments of `issue`. It connects to nothing, and a rule gives its `--out` as seen from the topology
+/// file.
 fn for_issue(arguments: &[String], file: &str) -> Option<String> {
     let mut words = shell_words::split(&arguments.join(" ")).ok()?;
     let [command, _, placeholder, _, _, out, ..] = &mut words[..] else { return None };

@@ -69,7 +69,10 @@ pub(super) fn notes(plan: &Plan) -> Vec<Text> {
     let mut notes = Vec::new();
     if let Some(members) = list(base.found.iter().filter_map(|id| plan.base.member(*id)).map(code))
     {
-        notes.push(format!("The hosts of {members} have the file's settings, and `apply` records that in the cluster."));
+        notes.push(format!(
+            "The hosts of {members} have the file's settings, and `apply` records that in the \
+             cluster."
+        ));
     }
     notes.extend(skippable_restarts(plan));
     notes.extend(reverts(plan));
@@ -117,7 +120,8 @@ fn reverts(plan: &Plan) -> Vec<String> {
     restored.into_iter().chain(removed).collect()
 }
 
-/// Returns a note for the settings that stay on the same hosts, for the same reason, although the file has dropped them.
+/// Returns a note for the settings that stay on the same hosts, for the same reason, although the file has dropped
+/// them.
 fn left_alone(plan: &Plan, base: &SettingsBase) -> Vec<String> {
     let mut members = BTreeMap::<_, Vec<_>>::new();
     for (id, settings) in &base.left_alone {

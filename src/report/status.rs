@@ -133,12 +133,13 @@ impl ClusterStatus {
             return;
         }
 
-        let finding = Code::HealthChangedDuringCheck.problem("the cluster's health has changed during the window",
-        )
-        .details(past.iter().map(|then| format!("before it: {}", then.message.as_str())))
-        .help(
-            HintPremise::Later.say("check etcd's log to see whether a member keeps crashing, and run this command again"),
-        );
+        let finding = Code::HealthChangedDuringCheck
+            .problem("the cluster's health has changed during the window")
+            .details(past.iter().map(|then| format!("before it: {}", then.message.as_str())))
+            .help(HintPremise::Later.say(
+                "check etcd's log to see whether a member keeps crashing, and run this command \
+                 again",
+            ));
         self.findings.push(finding);
     }
 

@@ -145,7 +145,8 @@ fn whole_graph(plan: &Plan) -> Vec<GraphStep> {
     with_provisions(steps.collect(), plan)
 }
 
-/// Adds a node for each install and TLS file, before the start of its member, and for each deleted key, after all steps.
+/// Adds a node for each install and TLS file, before the start of its member, and for each deleted key, after all
+/// steps.
 fn with_provisions(mut steps: Vec<GraphStep>, plan: &Plan) -> Vec<GraphStep> {
     let mut nodes = Vec::new();
     for (id, (member, title)) in

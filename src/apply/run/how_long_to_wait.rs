@@ -60,28 +60,44 @@ impl Run<'_> {
         let planned = self.current().and_then(|step| step.op().started_version(None));
         let runs = member.and_then(|member| member.version);
         if was_started && planned.zip(runs).is_some_and(|(planned, runs)| planned != runs) {
-            return Some(
-                HintTask::InstallVersionOfFile.say("it runs a different version: install the file's etcd version there, then run it again"),
-            );
+            return Some(HintTask::InstallVersionOfFile.say(
+                "it runs a different version: install the file's etcd version there, then run it \
+                 again",
+            ));
         }
 
         match member.map(|member| member.health) {
-            Some(Health::Behind) => {
-                Some(HintTask::Repeat.say("it is still catching up: run it again, or raise `--step-timeout`"))
-            }
-            Some(Health::Unstarted) if was_started => Some(
-                HintTask::FixCause.say("see etcd's log on its machine; only if it is still receiving data, run it again or raise `--step-timeout`"),
+            Some(Health::Behind) => Some(
+                HintTask::Repeat
+                    .say("it is still catching up: run it again, or raise `--step-timeout`"),
             ),
+            Some(Health::Unstarted) if was_started => Some(HintTask::FixCause.say(
+                "see etcd's log on its machine; only if it is still receiving data, run it again \
+                 or raise `--step-timeout`",
+            )),
             Some(health) if was_started && !health.may_run() => Some(
-                HintTask::FixCause.say("no peer reaches it: find the cause in its log, or a firewall on its peer port, then run it again").asks(HintTask::Repeat),
+                HintTask::FixCause
+                    .say(
+                        "no peer reaches it: find the cause in its log, or a firewall on its peer \
+                         port, then run it again",
+                    )
+                    .asks(HintTask::Repeat),
             ),
-            Some(Health::Leaderless | Health::Unknown) if was_started && !has_help => {
-                Some(HintTask::FixCause.say("its etcd is not serving: find the cause in its log, then run it again").asks(HintTask::Repeat))
-            }
-            None if was_started => {
-                Some(HintTask::FixCause.say("its etcd does not answer: find the cause in its log, then run it again").asks(HintTask::Repeat))
-            }
-            Some(_) | None => (!has_help).then(|| HintPremise::Confirmed.say("if the problem is resolved, run it again").asks(HintTask::Repeat)),
+            Some(Health::Leaderless | Health::Unknown) if was_started && !has_help => Some(
+                HintTask::FixCause
+                    .say("its etcd is not serving: find the cause in its log, then run it again")
+                    .asks(HintTask::Repeat),
+            ),
+            None if was_started => Some(
+                HintTask::FixCause
+                    .say("its etcd does not answer: find the cause in its log, then run it again")
+                    .asks(HintTask::Repeat),
+            ),
+            Some(_) | None => (!has_help).then(|| {
+                HintPremise::Confirmed
+                    .say("if the problem is resolved, run it again")
+                    .asks(HintTask::Repeat)
+            }),
         }
     }
 

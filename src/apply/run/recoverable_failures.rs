@@ -74,7 +74,8 @@ impl Run<'_> {
         Ok(cluster)
     }
 
-    /// Whether the step only cleans up after a removed member or a destroyed cluster, on a machine where no member starts later.
+    /// Whether the step only cleans up after a removed member or a destroyed cluster, on a machine where no member
+    /// starts later.
     pub(super) fn is_cleaning_up(&self) -> bool {
         let Some(step) = self.current() else { return false };
         let (Op::Stop { at } | Op::Wipe { at } | Op::PutAside { at, .. }) = step.op() else {

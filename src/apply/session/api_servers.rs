@@ -211,9 +211,13 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         }
         let restart = server.restart_command("kube-[cs]*.yaml");
         warnings.push(
-            Code::ControllersNeedRestart.warning("Kubernetes' controllers may remember objects that no longer exist")
+            Code::ControllersNeedRestart
+                .warning("Kubernetes' controllers may remember objects that no longer exist")
                 .detail("those that run as pods, such as operators and CoreDNS, need a restart too")
-                .help(format!("restart the controller manager and the scheduler on each control-plane host: `{restart}`"))
+                .help(format!(
+                    "restart the controller manager and the scheduler on each control-plane host: \
+                     `{restart}`"
+                ))
                 .help("restart the kubelet on every node: `sudo systemctl restart kubelet`"),
         );
         Ok(())

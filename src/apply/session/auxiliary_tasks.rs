@@ -331,8 +331,8 @@ impl<'p> AuxiliaryTaskContext<'_, 'p> {
         is_due.then_some(AuxiliaryTask::Renew)
     }
 
-    /// Picks the hosts that must be prepared before the next action, of which a hook takes one at a time. Nothing delays the undoing of a failed step, and no
-    /// join delays a restore that was interrupted with the cluster down.
+    /// Picks the hosts that must be prepared before the next action, of which a hook takes one at a time. Nothing
+    /// delays the undoing of a failed step, and no join delays a restore that was interrupted with the cluster down.
     fn prepare_hosts(&self) -> Option<AuxiliaryTask<'p>> {
         let (plan, done) = (self.plan, self.gate.as_ref()?.steps_done);
         if self.action.is_none() || self.is_undoing() {

@@ -87,8 +87,8 @@ impl ChangedMembers {
 }
 
 impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
-    /// Updates the tracking of the action's member: forgets a process that the action ends, and expects a new one after a
-    /// start. Does nothing for upkeep, or in a recovery.
+    /// Updates the tracking of the action's member: forgets a process that the action ends, and expects a new one after
+    /// a start. Does nothing for upkeep, or in a recovery.
     pub(super) fn expect_effect_on_process(&mut self, action: &Action) {
         let Some(id) = self.progress.member(action).map(|member| member.id) else { return };
         let op = action.op();

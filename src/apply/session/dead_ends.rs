@@ -52,7 +52,8 @@ impl DeadEndSearch {
 }
 
 impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
-    /// Returns an error if the member that was started last is certain not to serve. Until then, shows the likely cause.
+    /// Returns an error if the member that was started last is certain not to serve. Until then, shows the likely
+    /// cause.
     pub(super) async fn detect_dead_end(&mut self) -> Option<Finding> {
         let start = self.history.last_start.as_ref().filter(|start| start.is_awaited())?;
         let health = self.started_member()?.health;

@@ -102,8 +102,8 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         self.record.inherited_joins = begun.filter(joins).collect();
     }
 
-    /// Lets a retry use the id of a review that was made without the hosts. Once this run has recorded the settings that
-    /// it found there, only the intent still shows what that id covers.
+    /// Lets a retry use the id of a review that was made without the hosts. Once this run has recorded the settings
+    /// that it found there, only the intent still shows what that id covers.
     fn continue_review_without_hosts(&mut self, own: &ReviewedScope) {
         let Some(expected) = &self.flags.expected_id else { return };
         let reviewed = self.plan.scope_without_hosts(&self.record.settings.stored.given);
@@ -150,7 +150,8 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             if is_begun { ApplyRecordStatus::Inherited } else { ApplyRecordStatus::Other };
     }
 
-    /// Whether an earlier apply has yet to restart a member that this plan leaves alone, and no other record shows that.
+    /// Whether an earlier apply has yet to restart a member that this plan leaves alone, and no other record shows
+    /// that.
     fn leaves_restarts_of(&self, earlier: &Intent, observation: &Observation) -> bool {
         let seen = compare_processes::as_reported(earlier, &self.plan.topology, observation);
         earlier.with_new_settings.is_empty()

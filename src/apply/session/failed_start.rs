@@ -229,10 +229,24 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         }
 
         let message = format!("the etcd that runs as {} belongs to another cluster", start.member);
-        let finding = Code::JoinedWrongCluster.error(message)
-            .detail(format!("`{url}` has the cluster id {other}, and this cluster {}", observation.cluster_id))
-            .detail("the cause is `initial-cluster-state: new`, or old data; note that with `--config-file`, etcd reads no ETCD_ variable")
-            .help(HintTask::StopForeignEtcd.say("stop it, move its data away, and let it start with `initial-cluster-state: existing`").asks(HintTask::MoveForeignData));
+        let finding = Code::JoinedWrongCluster
+            .error(message)
+            .detail(format!(
+                "`{url}` has the cluster id {other}, and this cluster {}",
+                observation.cluster_id
+            ))
+            .detail(
+                "the cause is `initial-cluster-state: new`, or old data; note that with \
+                 `--config-file`, etcd reads no ETCD_ variable",
+            )
+            .help(
+                HintTask::StopForeignEtcd
+                    .say(
+                        "stop it, move its data away, and let it start with \
+                         `initial-cluster-state: existing`",
+                    )
+                    .asks(HintTask::MoveForeignData),
+            );
         Some(finding)
     }
 }

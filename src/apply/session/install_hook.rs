@@ -209,7 +209,8 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         })
     }
 
-    /// Installs the newer etcd again, after the older one has failed in a downgrade. Returns that failure with the result.
+    /// Installs the newer etcd again, after the older one has failed in a downgrade. Returns that failure with the
+    /// result.
     async fn put_back(
         &mut self,
         newer: Version,

@@ -142,8 +142,8 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         self.check_what_was_deferred(starts).await.map_err(as_one_error)
     }
 
-    /// Runs the hook. A playbook may fail after it has replaced the CA, and only this run knows the old one, so a failure
-    /// is followed by that check.
+    /// Runs the hook. A playbook may fail after it has replaced the CA, and only this run knows the old one, so a
+    /// failure is followed by that check.
     async fn call_prepare(&mut self, start: &Step, before: &BeforeHook) -> Result<(), Finding> {
         let member = &start.action.member;
         let call = self.plan.prepare_call(start, &before.cluster, before.sites.as_ref());

@@ -172,8 +172,8 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     }
 }
 
-/// Stores the records about TLS files that no run writes. Without them, a CA or a name merely stays when the file drops it, so
-/// a failure stops nothing. It returns the line that tells the operator.
+/// Stores the records about TLS files that no run writes. Without them, a CA or a name merely stays when the file drops
+/// it, so a failure stops nothing. It returns the line that tells the operator.
 pub(in crate::apply) async fn store_lone_records(
     section: &HostSection,
     hosts: &impl HostOperations,

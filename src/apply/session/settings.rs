@@ -46,8 +46,8 @@ impl SettingsState {
 }
 
 impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
-    /// Takes over the settings record of the cluster. If it was unreadable, the run continues with the plan's copy or with none,
-    /// which costs extra restarts at worst.
+    /// Takes over the settings record of the cluster. If it was unreadable, the run continues with the plan's copy or
+    /// with none, which costs extra restarts at worst.
     pub(super) fn inherit_settings(
         &mut self,
         stored: Option<SettingsRecord>,
@@ -90,7 +90,8 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         self.history.has_acted && is_later && last.plan_id.as_str() != self.plan.plan_id
     }
 
-    /// Marks the settings that an action is about to change as unknown. Without a leader, only this machine can note that.
+    /// Marks the settings that an action is about to change as unknown. Without a leader, only this machine can note
+    /// that.
     pub(super) fn begin_start(&mut self, action: &Action) -> Result<(), Finding> {
         let plan = self.plan;
         let observation = &self.progress.last_observation;
@@ -163,8 +164,8 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         }
     }
 
-    /// Returns the settings that an interrupted start left unknown, and whose original the member has just started with.
-    /// A start in an outage cannot revert them: it has no record, and the host shows no change.
+    /// Returns the settings that an interrupted start left unknown, and whose original the member has just started
+    /// with. A start in an outage cannot revert them: it has no record, and the host shows no change.
     fn never_written(&self, id: MemberId, entry: &MemberSpec) -> BTreeSet<SettingName> {
         let record = &self.record.settings.current;
         let recorded = record.given.0.get(&id).into_iter().flatten();

@@ -1,7 +1,8 @@
 //! Ends the stall of a new learner with one restart.
 //!
-//! A member serves only once it has applied the entry that publishes its name. If that entry arrives inside the leader's
-//! snapshot, nothing wakes the member, and it proposes the entry again after 7 s. A new process proposes it at once.
+//! A member serves only once it has applied the entry that publishes its name. If that entry arrives inside the
+//! leader's snapshot, nothing wakes the member, and it proposes the entry again after 7 s. A new process proposes it at
+//! once.
 
 use std::time::Duration;
 

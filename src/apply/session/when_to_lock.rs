@@ -179,8 +179,8 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         }
     }
 
-    /// Fails if this process was suspended for so long that another apply may have had the lock. Without a leader, no lock
-    /// is renewed, and none is taken either.
+    /// Fails if this process was suspended for so long that another apply may have had the lock. Without a leader, no
+    /// lock is renewed, and none is taken either.
     pub(super) async fn confirm_lock(&mut self) -> Result<(), Finding> {
         let is_old = |lock: &RunLock<_>| lock.age().is_some_and(|age| age > LONG_ABSENCE);
         if !is_old(&self.lock) || self.progress.last_observation.leader.is_none() {

@@ -26,7 +26,8 @@ macro_rules! codes {
         errors { $($error_text:literal $error:ident,)* }
         warnings { $($(#[$attribute:meta])* $warning_text:literal $warning:ident: $stake:ident,)* }
     ) => {
-        /// The kind of a finding. `Finding.code` holds its text, because a stored finding may come from a later release.
+        /// The kind of a finding. `Finding.code` holds its text, because a stored finding may come from a later
+        /// release.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub(crate) enum Code {
             $($error,)*

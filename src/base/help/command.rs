@@ -96,8 +96,8 @@ impl HintCommand {
         flags.into_iter().fold(self.clone(), Self::with)
     }
 
-    /// Returns the subcommand that previews this command, which is `plan` or `recover` for `apply`. For bare flags, it is
-    /// inferred from the flags.
+    /// Returns the subcommand that previews this command, which is `plan` or `recover` for `apply`. For bare flags, it
+    /// is inferred from the flags.
     pub(crate) fn planner(&self) -> Option<HintSubcommand> {
         let by_flags = self.flags.iter().find_map(HintFlag::planner);
         match self.verb {

@@ -191,8 +191,8 @@ impl Hint {
         Self { step, check: HintCheckStatus::Planned, ..self }
     }
 
-    /// Marks the hint's command as unchecked, and turns `apply` into `plan` or `recover` so that it changes nothing. Bare
-    /// flags, `doctor` and `backup` are left alone.
+    /// Marks the hint's command as unchecked, and turns `apply` into `plan` or `recover` so that it changes nothing.
+    /// Bare flags, `doctor` and `backup` are left alone.
     pub(crate) fn unchecked(mut self) -> Self {
         if let HintStep::Run(command @ HintCommand { verb: Some(_), .. }) = &mut self.step
             && !matches!(command.verb, Some(HintSubcommand::Doctor | HintSubcommand::Backup))

@@ -51,7 +51,9 @@ impl Hint {
     /// Offers `connect.endpoints` instead of a bare `--endpoints`, for a reader who cannot pass that flag.
     pub(crate) fn with_endpoints_in_file(self) -> Self {
         if StockHint::stored_as(&self) == Some(StockHint::LookElsewhere) {
-            return "if only this machine cannot reach the members: run the command elsewhere, or set `connect.endpoints`".into();
+            return "if only this machine cannot reach the members: run the command elsewhere, or \
+                set `connect.endpoints`"
+                .into();
         }
 
         let flag = MarkupSpan::from_code("--endpoints");

@@ -41,27 +41,50 @@ impl From<StockHint> for Hint {
     fn from(remedy: StockHint) -> Self {
         match remedy {
             StockHint::CheckHostIsUp => Self::new(
-                "check that the host is up and that no firewall blocks ssh; if the host is only slow, raise `ConnectTimeout`",
+                "check that the host is up and that no firewall blocks ssh; if the host is only \
+                 slow, raise `ConnectTimeout`",
             ),
-            StockHint::FreeSpace => Self::new("free space").run(HintSubcommand::Apply.with([HintFlag::FreeSpace])),
-            StockHint::Recover => HintPremise::MajorityIsLost.when("if a majority is lost for good").run(HintSubcommand::Recover),
-            StockHint::LookElsewhere => HintPremise::OtherEndpoints.say(
-                "if only this machine cannot reach the members: run the command elsewhere, or pass `--endpoints`",
-            ).asks(HintTask::PassEndpoints).changes_flags(),
+            StockHint::FreeSpace => {
+                Self::new("free space").run(HintSubcommand::Apply.with([HintFlag::FreeSpace]))
+            }
+            StockHint::Recover => HintPremise::MajorityIsLost
+                .when("if a majority is lost for good")
+                .run(HintSubcommand::Recover),
+            StockHint::LookElsewhere => HintPremise::OtherEndpoints
+                .say(
+                    "if only this machine cannot reach the members: run the command elsewhere, or \
+                     pass `--endpoints`",
+                )
+                .asks(HintTask::PassEndpoints)
+                .changes_flags(),
             StockHint::LogInAsRoot => Self::new(
-                "set `tls.admin: true` in the file and apply it, or log in as a user with the `root` role: `--user` and ETCDPLAN_PASSWORD",
+                "set `tls.admin: true` in the file and apply it, or log in as a user with the \
+                 `root` role: `--user` and ETCDPLAN_PASSWORD",
             ),
-            StockHint::NameKeyPair => Self::new("name both: `--cert` and `--key`, or `connect.certFile` and `keyFile`"),
+            StockHint::NameKeyPair => {
+                Self::new("name both: `--cert` and `--key`, or `connect.certFile` and `keyFile`")
+            }
             StockHint::NameTrustedCertificate => Self::new(
-                "use a client certificate signed by a CA in the server's --trusted-ca-file: `--cert` and `--key`",
+                "use a client certificate signed by a CA in the server's --trusted-ca-file: \
+                 `--cert` and `--key`",
             ),
-            StockHint::RenewInPlace => Self::new("renew the certificate at the same path, as `apply` does if the file has `tls`: etcd reloads it at each TLS handshake"),
-            StockHint::RenewOnHost => Self::new("renew the certificate, as `apply` does if the file has `tls`; if it is new, check the clock of the host"),
-            StockHint::RenewOnMember => Self::new("renew it on that member, as `apply` does if the file has `tls`; if it should be valid, check this machine's clock"),
+            StockHint::RenewInPlace => Self::new(
+                "renew the certificate at the same path, as \
+                `apply` does if the file has `tls`: etcd reloads it at each TLS handshake",
+            ),
+            StockHint::RenewOnHost => Self::new(
+                "renew the certificate, as `apply` does if the \
+                file has `tls`; if it is new, check the clock of the host",
+            ),
+            StockHint::RenewOnMember => Self::new(
+                "renew it on that member, as `apply` does if the \
+                file has `tls`; if it should be valid, check this machine's clock",
+            ),
             StockHint::RenewOwn => Self::new("renew it"),
             StockHint::SkipLock => Self::skip_lock("--lock none"),
             StockHint::VerifyHostKey => Self::new(
-                "verify the new key: on the host's console, compare it with `cat /etc/ssh/*.pub | ssh-keygen -lf -`",
+                "verify the new key: on the host's console, compare it with `cat /etc/ssh/*.pub | \
+                 ssh-keygen -lf -`",
             ),
         }
     }
@@ -70,7 +93,8 @@ impl From<StockHint> for Hint {
 impl Hint {
     /// Suggests continuing an interrupted move, which needs both of its hosts.
     pub(crate) fn continue_the_move() -> Self {
-        let words = "if a move was interrupted, and no host is lost: run that command again, with its file or its saved plan";
+        let words = "if a move was interrupted, and no host is lost: run that command again, with \
+            its file or its saved plan";
         HintPremise::MoveWasInterrupted.say(words).asks(HintTask::ContinueApply)
     }
 

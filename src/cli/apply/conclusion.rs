@@ -243,7 +243,10 @@ fn say_what_to_do_if_start_fails(plan: &Plan, step: &Step, console: Console) {
         format!("If etcd does not start on its data, recover without that member: `{recover}`")
     } else {
         let recover = recover(None);
-        format!("If etcd finds its database damaged, move `member/snap/db` to another directory. This command then uses the WAL or another member, or asks for a backup: `{recover}`")
+        format!(
+            "If etcd finds its database damaged, move `member/snap/db` to another directory. This \
+             command then uses the WAL or another member, or asks for a backup: `{recover}`"
+        )
     });
 }
 

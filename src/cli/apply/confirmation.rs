@@ -165,7 +165,8 @@ fn loss(plan: &Plan) -> Option<String> {
     (!losses.is_empty()).then(|| losses.join(" "))
 }
 
-/// Requires a person to confirm the cluster. `--yes` is not enough, because a script would pass it for a copied file too.
+/// Requires a person to confirm the cluster. `--yes` is not enough, because a script would pass it for a copied file
+/// too.
 fn confirm_unverified_cluster(
     plan: &Plan,
     args: &ApplyArgs,

@@ -60,7 +60,8 @@ pub(crate) struct ApplyArgs {
     /// Include subdirectories; fail if two files define the same cluster
     #[arg(long, conflicts_with = "plan")]
     pub recursive: bool,
-    /// Apply only if the change matches this ID (the reviewed plan's `changeID`). Otherwise, exit with code 4. For multiple clusters, pass one ID per cluster
+    /// Apply only if the change matches this ID (the reviewed plan's `changeID`). Otherwise, exit with code 4. For
+    /// multiple clusters, pass one ID per cluster
     #[arg(long, value_name = "ID", value_parser = change_ids, conflicts_with = "no_verify")]
     pub expect: Vec<ChangeIds>,
     /// Explain each step in detail

@@ -49,8 +49,8 @@ pub(super) fn check_for_many(args: &BackupArgs) -> Result<(), Finding> {
 /// Fails if `--keep` could mistake the backups of another cluster in the fleet for those of `wanted`.
 ///
 /// A backup's file name has the cluster's name and id, and clones share ids. Only the topology files are compared,
-/// because a cluster that is down cannot report its id, and needs its old backups most. An invalid file may describe any
-/// cluster.
+/// because a cluster that is down cannot report its id, and needs its old backups most. An invalid file may describe
+/// any cluster.
 pub(super) fn check_is_distinct(
     args: &BackupArgs,
     wanted: &LoadedTopology,

@@ -1,7 +1,8 @@
 //! The connection settings that come from a flag or a variable, and how an error names them.
 //!
 //! A rule that reports a failed connection does not know where its settings came from, and a reader assumes the
-//! topology file. A variable that was exported for a different cluster is invisible, and editing the file has no effect.
+//! topology file. A variable that was exported for a different cluster is invisible, and editing the file has no
+//! effect.
 
 use std::mem;
 

@@ -1,12 +1,12 @@
-//! What a command line of `etcdctl` does, read as its parser does: whether it is refused, and what it takes from standard
-//! input.
+//! What a command line of `etcdctl` does, read as its parser does: whether it is refused, and what it takes from
+//! standard input.
 
 use std::ffi::OsString;
 
 use crate::base::finding::{Code, Finding};
 
-/// The flags without a value. Any other flag without `=` takes the next word, unless that begins with `--`: a switch of a
-/// later etcdctl must not hide the flag after it.
+/// The flags without a value. Any other flag without `=` takes the next word, unless that begins with `--`: a switch of
+/// a later etcdctl must not hide the flag after it.
 const SWITCHES: [&str; 30] = [
     "--auto-compact",
     "--auto-defrag",
@@ -71,7 +71,8 @@ const REFUSED: [(&[&str], &str, &[&str]); 7] = [
     ),
 ];
 
-const RUN_IT_YOURSELF: &str = "run your own `etcdctl`, with the variables that this prints: `etcdplan issue NAME -f FILE --out DIR`";
+const RUN_IT_YOURSELF: &str = "run your own `etcdctl`, with the variables that this prints: \
+    `etcdplan issue NAME -f FILE --out DIR`";
 
 /// The arguments of `etcdctl`, sorted into flags and other words.
 pub(super) struct EtcdctlCommand {

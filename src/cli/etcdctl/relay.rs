@@ -70,7 +70,8 @@ pub(super) async fn until_it_ends(
     }
 }
 
-/// Fails if the standard input cannot be read, or lacks the user's password. If etcdctl is gone, its exit code says why.
+/// Fails if the standard input cannot be read, or lacks the user's password. If etcdctl is gone, its exit code says
+/// why.
 async fn forward_input(input: &mut EtcdctlInput, expected: ExpectedInput) -> Result<(), Finding> {
     let unreadable =
         |why: io::Error| Code::LocalSystemError.error("cannot read the standard input").detail(why);

@@ -20,7 +20,8 @@ pub(in crate::cli) fn refuse_topology_as_plan(
     Err(missing_flag(Code::NotAPlan, &file, &["apply", "-f", &file], invocation))
 }
 
-/// Returns the usage error for a rejected command line that lacks only the `-f`, such as `apply prod.yaml --restart m1`.
+/// Returns the usage error for a rejected command line that lacks only the `-f`, such as `apply prod.yaml --restart
+/// m1`.
 pub(super) fn answer(words: &[&str]) -> Option<Finding> {
     if from_command(words).first() != Some(&"apply") {
         return None;

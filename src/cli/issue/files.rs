@@ -52,7 +52,8 @@ impl ApplicationKey {
 }
 
 impl ApplicationFiles {
-    /// Fails if the certificate's path has anything but an application's certificate, or the files are another cluster's.
+    /// Fails if the certificate's path has anything but an application's certificate, or the files are another
+    /// cluster's.
     pub(super) fn read(folder: &Path, name: &str, cluster: &str) -> Result<Self, Finding> {
         if name.eq_ignore_ascii_case("ca") {
             return Err(Code::Usage

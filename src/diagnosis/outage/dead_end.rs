@@ -56,8 +56,8 @@ impl RunningStart<'_> {
         Some(MemberFault { runs: true, ..fault })
     }
 
-    /// Detects failed handshakes with peers that the member cannot do without: the leader, all other voters that answer,
-    /// or any voter if the member counts as isolated.
+    /// Detects failed handshakes with peers that the member cannot do without: the leader, all other voters that
+    /// answer, or any voter if the member counts as isolated.
     fn rejected_by_peers(&self) -> Option<MemberFault> {
         let failed = &self.last_start.failed_handshakes.0;
         let peers =
@@ -100,7 +100,8 @@ impl RunningStart<'_> {
             (Listening::Serves, Some(EndpointRejection::Handshake(why))) => {
                 let fault = MemberFault::new(FailureCause::Certificates, vec![why.clone()]);
                 return Some(fault.repaired_by(
-                    "compare its server certificate, its CA file and its allowed host name with the files under `connect`",
+                    "compare its server certificate, its CA file and its allowed host name with \
+                     the files under `connect`",
                 ));
             }
             (Listening::Nothing | Listening::OtherScheme, _) if is_isolated => {
@@ -126,7 +127,8 @@ impl RunningStart<'_> {
             return Some(fault);
         }
         Some(fault.repaired_by(
-            "no other member can answer, so add `--allow-outage` to the next apply, and `--endpoints` with a URL at which it listens",
+            "no other member can answer, so add `--allow-outage` to the next apply, and \
+             `--endpoints` with a URL at which it listens",
         ))
     }
 

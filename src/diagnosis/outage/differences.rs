@@ -1,5 +1,6 @@
 //! The notes that a plan would also give about a host: how it differs from the file and from its process, and what it
-//! lacks for a recovery. None needs action, because the file and the hosts are ahead of the cluster before every change.
+//! lacks for a recovery. None needs action, because the file and the hosts are ahead of the cluster before every
+//! change.
 
 use super::{DiagnosedHost, OutageContext};
 use crate::base::finding::{Code, Finding};

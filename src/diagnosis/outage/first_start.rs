@@ -64,8 +64,8 @@ impl OutageContext<'_> {
         })
     }
 
-    /// Returns an incident for the founding members of a serving cluster that have never started. etcd lists their names
-    /// from the beginning, and their client URLs after their first start.
+    /// Returns an incident for the founding members of a serving cluster that have never started. etcd lists their
+    /// names from the beginning, and their client URLs after their first start.
     pub(super) fn absent_founders(&self) -> Option<Incident> {
         let is_absent = |place: &&DiagnosedHost<'_>| {
             place.member.iter().any(|it| it.name.is_some() && it.client_urls.is_empty())
@@ -85,7 +85,8 @@ impl OutageContext<'_> {
         for place in &absent {
             if place.initial_cluster().is_none_or(|it| it.urls() != listed_urls) {
                 let evidence = "`ETCD_INITIAL_CLUSTER` does not list the cluster's members";
-                let repair = "list the current members in `ETCD_INITIAL_CLUSTER`, and set `ETCD_INITIAL_CLUSTER_STATE=existing`";
+                let repair = "list the current members in `ETCD_INITIAL_CLUSTER`, and set \
+                    `ETCD_INITIAL_CLUSTER_STATE=existing`";
                 let repair = HintTask::CorrectSetting.say(repair).on_host();
                 faults.add(place, [place.at_host(evidence)], [repair]);
             }
@@ -178,13 +179,17 @@ impl FirstStartFaults {
             );
         } else if ids.len() > 1 {
             self.add_for_all(
-                "the hosts have created different clusters: their tokens differ, or their settings did at an earlier attempt".to_owned(),
-                HintTask::CorrectSetting.say("check that all hosts have the same `ETCD_INITIAL_CLUSTER_TOKEN`"),
+                "the hosts have created different clusters: their tokens differ, or their settings \
+                 did at an earlier attempt"
+                    .to_owned(),
+                HintTask::CorrectSetting
+                    .say("check that all hosts have the same `ETCD_INITIAL_CLUSTER_TOKEN`"),
             );
         }
     }
 
-    /// Adds the hints that set aside the empty data of an earlier attempt. With it, etcd ignores the corrected settings.
+    /// Adds the hints that set aside the empty data of an earlier attempt. With it, etcd ignores the corrected
+    /// settings.
     fn discard_earlier_attempt(&mut self, places: &[&DiagnosedHost<'_>]) {
         for place in places {
             if let Some(data) = place.site.data().filter(|data| data.is_blank()) {

@@ -32,7 +32,8 @@ use crate::planner::host_readiness::start_obstacles::{
 pub(crate) struct MemberOnHost<'a> {
     pub topology: &'a Topology,
     pub members: &'a [LiveMember],
-    /// Whether the cluster or a database has listed `members`. If not, they come from the file, and their ids are guesses.
+    /// Whether the cluster or a database has listed `members`. If not, they come from the file, and their ids are
+    /// guesses.
     pub has_member_list: bool,
     /// The job that would start the member.
     pub job: Job,

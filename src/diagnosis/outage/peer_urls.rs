@@ -1,7 +1,7 @@
 //! Compares a member's peer URL in the member list with its settings and with the addresses of its host.
 //!
-//! Its peers dial only the listed URL. With a quorum the list can follow the host. Without one, the host must follow the
-//! list, or the cluster must be recovered.
+//! Its peers dial only the listed URL. With a quorum the list can follow the host. Without one, the host must follow
+//! the list, or the cluster must be recovered.
 
 use super::projected_cluster::ProjectedCluster;
 use super::{DiagnosedHost, MemberFault, OutageContext};

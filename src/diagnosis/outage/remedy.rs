@@ -87,9 +87,15 @@ impl<'a> RemedyPlanner<'a> {
         let incident = |group: Vec<_>| {
             let mut incident = self.described(&group)?;
             if self.outage.is_contested && incident.cause == FailureCause::OtherCluster {
-                incident.finding = incident.finding
-                    .detail("most hosts have that id, so the cluster that answers may be the one that was restored manually")
-                    .help(HintTask::SetClusterId(None).say("set `cluster.id` in the topology file to the id of the correct cluster"));
+                incident.finding = incident
+                    .finding
+                    .detail(
+                        "most hosts have that id, so the cluster that answers may be the one that \
+                         was restored manually",
+                    )
+                    .help(HintTask::SetClusterId(None).say(
+                        "set `cluster.id` in the topology file to the id of the correct cluster",
+                    ));
             } else {
                 if incident.cause == FailureCause::Stopped && !self.outage.has_quorum() {
                     self.add_caveats(&mut incident.finding);

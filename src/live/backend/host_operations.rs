@@ -65,14 +65,15 @@ pub trait HostOperations {
         query: &InstallationQuery,
     ) -> impl Future<Output = Result<InstallationAnswer, Finding>>;
 
-    /// Fetches and checks the release and the CA keys that a provision needs. Returns a refusal for each that is unusable.
+    /// Fetches and checks the release and the CA keys that a provision needs. Returns a refusal for each that is
+    /// unusable.
     fn fetch_supplies(&self, provision: &Provision) -> impl Future<Output = Vec<Finding>>;
 
     /// Puts binaries, certificates and a unit on a host. Each file is replaced atomically, and this is safe to repeat.
     fn provide(&self, provision: &Provision) -> impl Future<Output = Result<Provided, Finding>>;
 
-    /// Deletes the keys of a member that has left a host. Returns those that must stay, each with the reason. This is safe
-    /// to repeat.
+    /// Deletes the keys of a member that has left a host. Returns those that must stay, each with the reason. This is
+    /// safe to repeat.
     fn delete_keys(
         &self,
         deletion: &KeyDeletion,

@@ -1,8 +1,8 @@
 //! Asks the etcd binary whether it accepts its settings together, without starting a server.
 //!
-//! etcd has no flag for that, and `--version` exits before the validation. But from 3.4 to 3.7 it validates its settings,
-//! then lists its data directory, and only then opens ports and files (`startEtcdOrProxyV2`). With `/dev/null` as that
-//! directory, it exits at one of the first two points.
+//! etcd has no flag for that, and `--version` exits before the validation. But from 3.4 to 3.7 it validates its
+//! settings, then lists its data directory, and only then opens ports and files (`startEtcdOrProxyV2`). With
+//! `/dev/null` as that directory, it exits at one of the first two points.
 
 use serde_json::Value;
 

@@ -272,7 +272,8 @@ fn has_leader(status: &PbStatusResponse) -> bool {
     !status.errors.iter().any(|error| error.contains(NO_LEADER))
 }
 
-/// Whether this version of etcd can give a linearizable member list. Otherwise the list must follow a linearizable read.
+/// Whether this version of etcd can give a linearizable member list. Otherwise the list must follow a linearizable
+/// read.
 fn lists_linearizably(status: &PbStatusResponse) -> bool {
     status.version.parse().is_ok_and(|version: Version| version >= Version::new(3, 5, 0))
 }

@@ -123,8 +123,8 @@ impl Cluster {
         self.certificates(live, Some(topology), Duration::MAX).await
     }
 
-    /// Returns the CA of the certificate that each healthy member shows to its peers, from new handshakes. A member that
-    /// shows none is left out.
+    /// Returns the CA of the certificate that each healthy member shows to its peers, from new handshakes. A member
+    /// that shows none is left out.
     pub(crate) async fn peer_issuers(&self, live: &Observation) -> PeerIssuers {
         let healthy = live.members.iter().filter(|member| member.health == Health::Healthy);
         let issuers = healthy.map(async |member| {

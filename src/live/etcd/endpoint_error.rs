@@ -286,7 +286,8 @@ fn unreachable(endpoint: &Url, message: &str) -> EndpointError {
         };
         (
             presence,
-            "check that etcd is running there, that its --listen-client-urls has this address, and that no firewall blocks it",
+            "check that etcd is running there, that its --listen-client-urls has this address, and \
+             that no firewall blocks it",
         )
     };
     let problem = format!("cannot reach `{endpoint}`: {message}");

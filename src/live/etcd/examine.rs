@@ -286,7 +286,8 @@ impl Cluster {
                 linearizable.push(between.elapsed());
             }
 
-            // etcd serves reads in batches. Without a pause that varies, each read would just miss one, and wait for two.
+            // etcd serves reads in batches. Without a pause that varies, each read would just miss one, and wait for
+            // two.
             sleep_until(end.min(Instant::now() + between.elapsed() * (3 - round % 4) / 7)).await;
         }
 

@@ -225,9 +225,17 @@ impl Cluster {
 
 /// Builds the error for a run that lost its lock, which another apply may have taken since.
 pub(crate) fn lost_lock() -> Finding {
-    Code::LockLost.error(LOCK_IS_LOST)
-        .detail("another apply may have changed the cluster meanwhile, so this run records nothing more")
-        .help(HintPremise::Confirmed.say("if this change is still wanted, run the same command again").asks(HintTask::Repeat))
+    Code::LockLost
+        .error(LOCK_IS_LOST)
+        .detail(
+            "another apply may have changed the cluster meanwhile, so this run records nothing \
+             more",
+        )
+        .help(
+            HintPremise::Confirmed
+                .say("if this change is still wanted, run the same command again")
+                .asks(HintTask::Repeat),
+        )
 }
 
 /// Fails if `age`, the time since the lock was last renewed, exceeds `most`: another run may hold the lock by now.
@@ -237,8 +245,10 @@ pub(crate) fn check_lock_age(age: Duration, most: Duration) -> Result<(), Findin
     }
     // An election can delay the renewal, so the error is temporary until the lease expires.
     let refuse = if age > TTL { Code::refusal } else { Code::not_yet };
-    Err(refuse(Code::LockLost, format!("the lock was not renewed for {}", TimeSpan(most)))
-        .help("check that this machine reaches the members and that no other apply is running; then run the same command again"))
+    Err(refuse(Code::LockLost, format!("the lock was not renewed for {}", TimeSpan(most))).help(
+        "check that this machine reaches the members and that no other apply is running; then run \
+         the same command again",
+    ))
 }
 
 /// Keeps renewing the lock's lease until the task is aborted. A renewal counts only if the lock key is still ours.
@@ -342,9 +352,13 @@ pub fn lock_machine(_id: ClusterId) -> Result<UnixListener, Finding> {
 }
 
 fn held(holder: &str) -> Finding {
-    Code::LockIsHeld.not_yet(format!("another apply is running: {holder}"))
+    Code::LockIsHeld
+        .not_yet(format!("another apply is running: {holder}"))
         .help("wait for the other apply to finish: `--lock-timeout`")
-        .help("if the other apply has lost its terminal, stop its process with `kill -KILL`, and run this command again to continue")
+        .help(
+            "if the other apply has lost its terminal, stop its process with `kill -KILL`, and run \
+             this command again to continue",
+        )
         .help(format!("if the other apply has crashed, its lock expires within {}", TimeSpan(TTL)))
 }
 
@@ -385,9 +399,13 @@ pub(crate) fn key_unavailable(message: String) -> Finding {
     }
 
     let finding = if is_auth_error(&message) {
-        Code::LockPermissionDenied.error("the etcd user does not have permission to take the lock")
+        Code::LockPermissionDenied
+            .error("the etcd user does not have permission to take the lock")
             .help(StockHint::LogInAsRoot)
-            .help("if that is a user of your own, grant its role access to etcdplan's keys: `etcdctl role grant-permission ROLE readwrite etcdplan/ --prefix`")
+            .help(
+                "if that is a user of your own, grant its role access to etcdplan's keys: `etcdctl \
+                 role grant-permission ROLE readwrite etcdplan/ --prefix`",
+            )
     } else if is_alarm(&message) {
         Code::AlarmBlocksWrite
             .warning("an alarm is active, so the lock only stops other applies on this machine")

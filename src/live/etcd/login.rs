@@ -1,7 +1,8 @@
 //! Logins. Each endpoint has its own, because it may belong to another cluster with different tokens.
 //!
-//! etcd takes 60 ms to check a password, and seconds if it is short of CPU. So each endpoint has at most one login under
-//! way. Learners refuse logins but accept tokens issued by voters, so an endpoint may borrow the token of another.
+//! etcd takes 60 ms to check a password, and seconds if it is short of CPU. So each endpoint has at most one login
+//! under way. Learners refuse logins but accept tokens issued by voters, so an endpoint may borrow the token of
+//! another.
 
 use std::time::Duration;
 

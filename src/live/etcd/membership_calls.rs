@@ -116,13 +116,16 @@ impl Cluster {
             } else if let (Op::MoveLeader { to }, true) = (call, is_late(&error)) {
                 not_elected(member, to).detail(message)
             } else if message.ends_with("unhealthy cluster") {
-                Code::OutcomeUnknown.not_yet("etcd accepts this change only after its members have been connected for 5 s",
-                )
-                .help(
-                    Hint::when("if this lasts (`etcdserver: unhealthy cluster`)")
-                        .say("restart the voter that has lost a peer")
-                        .run(HintFlag::Restart(HintMembers::NAME)),
-                )
+                Code::OutcomeUnknown
+                    .not_yet(
+                        "etcd accepts this change only after its members have been connected for 5 \
+                         s",
+                    )
+                    .help(
+                        Hint::when("if this lasts (`etcdserver: unhealthy cluster`)")
+                            .say("restart the voter that has lost a peer")
+                            .run(HintFlag::Restart(HintMembers::NAME)),
+                    )
             } else {
                 not_done_yet(&message)
             }

@@ -1,7 +1,7 @@
 //! Watches the growth of a member's database while it sends a snapshot.
 //!
-//! A snapshot is one long read transaction. Until it ends, etcd reuses no page that a compaction has freed, so a database
-//! that was steady grows with every write.
+//! A snapshot is one long read transaction. Until it ends, etcd reuses no page that a compaction has freed, so a
+//! database that was steady grows with every write.
 
 use std::future::pending;
 use std::time::Duration;
@@ -31,8 +31,8 @@ pub(crate) enum SnapshotPurpose {
 }
 
 impl Cluster {
-    /// Returns an error once the member that sends a snapshot has used half of the space that it had left, or has stopped
-    /// reporting its size. Never returns otherwise. The caller must then end the snapshot.
+    /// Returns an error once the member that sends a snapshot has used half of the space that it had left, or has
+    /// stopped reporting its size. Never returns otherwise. The caller must then end the snapshot.
     pub(crate) async fn room_runs_out(
         &self,
         live: &Observation,

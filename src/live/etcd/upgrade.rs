@@ -138,7 +138,11 @@ impl Cluster {
 }
 
 fn no_snapshot(evidence: &str) -> Finding {
-    Code::NoRaftSnapshot.error("cannot make the members write a raft snapshot")
+    Code::NoRaftSnapshot
+        .error("cannot make the members write a raft snapshot")
         .detail(evidence)
-        .detail("without a snapshot, a member replays old entries of the raft log, which can crash a newer etcd or fill a new database")
+        .detail(
+            "without a snapshot, a member replays old entries of the raft log, which can crash a \
+             newer etcd or fill a new database",
+        )
 }

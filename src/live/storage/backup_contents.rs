@@ -148,12 +148,15 @@ fn alarm(kind: u64) -> Option<Finding> {
         Code::BackupHasAlarm.warning(message)
     };
     match kind {
-        NOSPACE => Some(
-            warning("NOSPACE").help(Hint::new("after the recovery").run(HintSubcommand::Apply.with([HintFlag::FreeSpace]))),
-        ),
+        NOSPACE => Some(warning("NOSPACE").help(
+            Hint::new("after the recovery").run(HintSubcommand::Apply.with([HintFlag::FreeSpace])),
+        )),
         CORRUPT => Some(
             warning("CORRUPT")
-                .detail("members held different data, and the backup may come from a member with the wrong data")
+                .detail(
+                    "members held different data, and the backup may come from a member with the \
+                     wrong data",
+                )
                 .help("restore an earlier backup, or accept this data: `etcdctl alarm disarm`"),
         ),
         _ => None,

@@ -1,4 +1,5 @@
-//! The field numbers of etcd's protobuf messages: one module for each message, with the field names of its `.proto` file.
+//! The field numbers of etcd's protobuf messages: one module for each message, with the field names of its `.proto`
+//! file.
 
 /// `walpb.Record`: one record of the WAL.
 pub(super) mod record {

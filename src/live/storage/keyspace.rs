@@ -1,8 +1,8 @@
 //! Measures the space usage of a database, by key and prefix.
 //!
 //! The bucket `key` has an entry for each revision of each key, in the order of the revisions. It is read backwards, so
-//! the first entry of a key is its current value, and all others are history. No name is kept for each key, only a hash:
-//! memory grows by some 50 bytes for each key, however large the database is.
+//! the first entry of a key is its current value, and all others are history. No name is kept for each key, only a
+//! hash: memory grows by some 50 bytes for each key, however large the database is.
 
 mod prefixes;
 

@@ -1,7 +1,8 @@
 //! Issues the certificates of members, applications and new CAs.
 //!
-//! rcgen encodes it. It cannot repeat every name and key that other tools write, and Go compares names byte for byte. So
-//! the issuer, the subject and the key are then taken from their sources as they are, and the CA's key signs the result.
+//! rcgen encodes it. It cannot repeat every name and key that other tools write, and Go compares names byte for byte.
+//! So the issuer, the subject and the key are then taken from their sources as they are, and the CA's key signs the
+//! result.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -94,8 +95,8 @@ impl Signer {
         is_its_key.then_some(Self { certificate, key, lifetime })
     }
 
-    /// Returns the certificate, followed by the intermediate CAs. `new_key` is its public key as PEM, unless the old one
-    /// is kept.
+    /// Returns the certificate, followed by the intermediate CAs. `new_key` is its public key as PEM, unless the old
+    /// one is kept.
     pub(crate) fn issue(
         &self,
         new: &NewCertificate,

@@ -129,7 +129,10 @@ fn every_format_of_a_key_signs() {
 #[test]
 fn a_renewal_keeps_the_subject_and_the_key() {
     let desk = Desk::with_ca(EC_KEY, "cp plain.key ca.key");
-    desk.shell("openssl req -x509 -newkey rsa:2048 -nodes -keyout old.key -utf8 -subj '/O=a/O=Köln/CN=m1' -out old.crt");
+    desk.shell(
+        "openssl req -x509 -newkey rsa:2048 -nodes -keyout old.key -utf8 -subj '/O=a/O=Köln/CN=m1' \
+         -out old.crt",
+    );
     let old = Certificate::from_pem(&desk.read("old.crt")).unwrap();
     let subject = CertificateSubject::Copied { name: old.subject.name, from: old.der.clone() };
     desk.issue(subject, CertifiedKey::Kept(old.der));
@@ -141,7 +144,10 @@ fn a_renewal_keeps_the_subject_and_the_key() {
 #[test]
 fn no_name_is_signed_that_the_ca_may_not_sign() {
     let desk = Desk::with_ca(EC_KEY, "cp plain.key ca.key");
-    desk.shell("openssl req -x509 -key ca.key -subj /CN=ca -addext 'nameConstraints=permitted;DNS:example.org' -out ca.crt");
+    desk.shell(
+        "openssl req -x509 -key ca.key -subj /CN=ca -addext \
+         'nameConstraints=permitted;DNS:example.org' -out ca.crt",
+    );
     let issue = |name: &str| {
         let new = NewCertificate { names: [name.to_owned()].into(), ..new_certificate() };
         let now = Clocks::at(seconds(&now()).unwrap());

@@ -1,7 +1,7 @@
 //! Compares the model with the handshakes of real etcd: `tests/tier lib long against_etcd --nocapture`.
 //!
-//! Each seed generates a hierarchy of CAs, starts an etcd that trusts a part of it on each port, and calls both ports with
-//! 20 certificates. `SEEDS=100..200` chooses other seeds.
+//! Each seed generates a hierarchy of CAs, starts an etcd that trusts a part of it on each port, and calls both ports
+//! with 20 certificates. `SEEDS=100..200` chooses other seeds.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};

@@ -72,7 +72,8 @@ impl<'c> Trust<'c> {
         self.judge(&self.chains(&|ca| shown.is_issued_by(ca), &sent), &shown.names, purpose)
     }
 
-    /// Whether certificates from this CA are accepted, if they are sent with the CA and those that follow it in its file.
+    /// Whether certificates from this CA are accepted, if they are sent with the CA and those that follow it in its
+    /// file.
     pub(crate) fn admits(&self, issuer: &'c Certificate) -> bool {
         let sent: Vec<_> = issuer.all().collect();
         self.judge(&self.chains(&|ca| ca.is_same_ca(issuer), &sent), &[], None).is_ok()

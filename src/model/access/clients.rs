@@ -130,7 +130,8 @@ impl<'a> ListedClient<'a> {
         (!allowed.fit(own)).then(|| Rejection::Name(allowed).of(own))
     }
 
-    /// Warns if the file's CAs and the client do not accept each other. A plan that has not read the hosts can say no more.
+    /// Warns if the file's CAs and the client do not accept each other. A plan that has not read the hosts can say no
+    /// more.
     pub(crate) fn conflict_with_file(&self) -> Option<Finding> {
         let (own, cas) = (self.certificate.as_ref()?, client_authorities(self.file.tls.as_ref()?));
         let why = match (Trust { cas: cas.iter().collect(), now: None }).verify_issuers(own, None) {
@@ -213,15 +214,16 @@ impl Admission {
     }
 }
 
-/// Returns the CAs whose applications the file lets in, beginning with the one that signs. Each is followed by its chain.
+/// Returns the CAs whose applications the file lets in, beginning with the one that signs. Each is followed by its
+/// chain.
 pub(crate) fn client_authorities(tls: &Tls) -> Vec<Certificate> {
     let files = [&tls.ca].into_iter().chain(&tls.trust);
     let files = files.filter_map(|path| Certificate::from_pem(tls.certificates.get(path)?));
     files.flat_map(|file| named_in(&file)).collect()
 }
 
-/// Returns all that a client must trust, as PEM: each of the file's CAs that may sign for a server, with its chain. OpenSSL
-/// accepts only a chain that ends at a root.
+/// Returns all that a client must trust, as PEM: each of the file's CAs that may sign for a server, with its chain.
+/// OpenSSL accepts only a chain that ends at a root.
 pub(crate) fn server_authorities(tls: &Tls) -> String {
     let mut all = Vec::new();
     for ca in client_authorities(tls).iter().filter(|ca| !ca.lacks_server_auth) {

@@ -331,9 +331,19 @@ impl ClusterModel {
         } else if self.leader.is_some()
             && most(|health| matches!(health, Health::Healthy | Health::Corrupt))
         {
-            Code::QuorumLost.not_yet("too few voters are healthy, because a corrupt member does not count")
-                .help(Hint::new("start a member that is down").run(HintFlag::Restart(HintMembers::NAME)))
-                .help(Hint::new("if the members that are down are lost: `etcdctl alarm disarm`, then `--trust NAME --replace OTHERS`").changes_flags())
+            Code::QuorumLost
+                .not_yet("too few voters are healthy, because a corrupt member does not count")
+                .help(
+                    Hint::new("start a member that is down")
+                        .run(HintFlag::Restart(HintMembers::NAME)),
+                )
+                .help(
+                    Hint::new(
+                        "if the members that are down are lost: `etcdctl alarm disarm`, then \
+                         `--trust NAME --replace OTHERS`",
+                    )
+                    .changes_flags(),
+                )
         } else if self.leader.is_some() {
             look_elsewhere(
                 Code::QuorumUnreachable.not_yet("too few voters can be reached from here"),
@@ -393,10 +403,24 @@ pub(crate) fn kept_apart() -> Finding {
 
 fn needs_restart(restarts: impl IntoIterator<Item = HintFlag>) -> Finding {
     let restart = HintCommand { verb: None, flags: restarts.into_iter().collect() };
-    Code::VotersPartitioned.not_yet("enough voters are running, but they cannot all reach each other")
-        .help(HintTask::CorrectSetup.say("make every member reachable at its peer URL: check `listenPeerURLs`, firewalls and certificates"))
-        .help(HintPremise::Confirmed.when("if the fix needs a restart, and at least one member answers").asks(HintTask::UndoEdits).say("use a file that changes nothing else").run(restart.with(HintFlag::AllowOutage)))
-        .help(HintPremise::NoLeader.say("if no member answers: restart etcd manually on each host").asks(HintTask::RestartAll))
+    Code::VotersPartitioned
+        .not_yet("enough voters are running, but they cannot all reach each other")
+        .help(HintTask::CorrectSetup.say(
+            "make every member reachable at its peer URL: check `listenPeerURLs`, firewalls and \
+             certificates",
+        ))
+        .help(
+            HintPremise::Confirmed
+                .when("if the fix needs a restart, and at least one member answers")
+                .asks(HintTask::UndoEdits)
+                .say("use a file that changes nothing else")
+                .run(restart.with(HintFlag::AllowOutage)),
+        )
+        .help(
+            HintPremise::NoLeader
+                .say("if no member answers: restart etcd manually on each host")
+                .asks(HintTask::RestartAll),
+        )
 }
 
 /// Adds the hint for a member that may be alive but cannot be reached from here.

@@ -43,7 +43,8 @@ pub struct Observation {
     /// The cluster id that the members report; absent if it is unknown, for example if only a backup is left.
     #[serde(rename = "clusterID", default, skip_serializing_if = "json::is_default")]
     pub cluster_id: ClusterId,
-    /// The cluster version: the lowest minor version of its members, or the target of a downgrade once all are ready for it.
+    /// The cluster version: the lowest minor version of its members, or the target of a downgrade once all are ready
+    /// for it.
     pub version: Option<Version>,
     /// The members, sorted by id.
     pub members: Vec<LiveMember>,
@@ -257,9 +258,13 @@ impl Observation {
         let others: Vec<_> =
             others.map(|(url, id)| format!("`{url}` has the cluster id {id}")).collect();
         (!others.is_empty()).then(|| {
-            Code::ForeignClusterResponds.warning("another cluster answers too: clients that reach it get different data")
+            Code::ForeignClusterResponds
+                .warning("another cluster answers too: clients that reach it get different data")
                 .details(others)
-                .help("if a recovery has replaced the other cluster, stop its etcd permanently; otherwise remove that URL from the file")
+                .help(
+                    "if a recovery has replaced the other cluster, stop its etcd permanently; \
+                     otherwise remove that URL from the file",
+                )
         })
     }
 
@@ -404,18 +409,26 @@ impl Disturbance {
                 ),
             Self::Downgrade => Code::DowngradeBlocksChange.refusal("a downgrade of etcd is enabled")
                 .detail("a new member would have to be exactly one minor version lower")
-                .help(HintTask::FinishDowngrade.say("first set `cluster.version` to the older version to finish the downgrade, or to the newer version to cancel it, and apply only that change").asks(HintTask::ListMembers).asks(HintTask::Apply)),
+                .help(HintTask::FinishDowngrade.say("first set `cluster.version` to the older \
+                    version to finish the downgrade, or to the newer version to cancel it, and \
+                    apply only that change").asks(HintTask::ListMembers).asks(HintTask::Apply)),
             Self::Election => Code::NoAgreedLeader.not_yet("an election is in progress")
-                .help(HintTask::Repeat.say("try again: an election takes 2 s, or longer with a larger `--election-timeout`"))
-                .help("if the election does not end, check the members' network, clocks and certificates"),
+                .help(HintTask::Repeat.say("try again: an election takes 2 s, or longer with a \
+                    larger `--election-timeout`"))
+                .help("if the election does not end, check the members' network, clocks and \
+                    certificates"),
             Self::ListsDiffer => Code::MemberListsDisagree.not_yet("members disagree on the member list")
                 .help("wait until they agree")
-                .help("if they keep disagreeing during an upgrade to 3.6: set `cluster.version` back, and apply the file")
-.help(Hint::new("if a member still lists removed members after that: stop its etcd, and replace it with `--replace NAME`").changes_flags()),
+                .help("if they keep disagreeing during an upgrade to 3.6: set `cluster.version` \
+                    back, and apply the file")
+.help(Hint::new("if a member still lists removed members after that: stop its etcd, and replace it \
+    with `--replace NAME`").changes_flags()),
             Self::SecondCluster => Code::SplitBrain.refusal("two clusters have the same id")
-                .detail("one of the clusters was split off by `--force-new-cluster`, or was restarted on old data")
+                .detail("one of the clusters was split off by `--force-new-cluster`, or was \
+                    restarted on old data")
                 .help(
-                    "decide which cluster to keep, and permanently stop every process of the other cluster",
+                    "decide which cluster to keep, and permanently stop every process of the other \
+                     cluster",
                 ),
         }
     }

@@ -66,7 +66,8 @@ impl SettingMistake {
         Some(Self { problem: format!("`{key}` must be {expected}"), remedy })
     }
 
-    /// Reports a limit on which Go's runtime exits. Go 1.19 added the variable, and older releases of etcd may ignore it.
+    /// Reports a limit on which Go's runtime exits. Go 1.19 added the variable, and older releases of etcd may ignore
+    /// it.
     fn in_memory_limit(value: &str, version: Option<Version>) -> Option<Self> {
         let unit = value.trim_start_matches(|c: char| c.is_ascii_digit());
         let is_size = unit != value && ["", "B", "KiB", "MiB", "GiB", "TiB"].contains(&unit);

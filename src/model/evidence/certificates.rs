@@ -265,7 +265,10 @@ impl Certificates {
             )
             .help(lack.remedy());
         if lack == PeerCertificateDefect::ClientAuth {
-            finding = finding.help("if the members connect with a second certificate, name it in `host.env`: `ETCD_PEER_CLIENT_CERT_FILE`");
+            finding = finding.help(
+                "if the members connect with a second certificate, name it in `host.env`: \
+                 `ETCD_PEER_CLIENT_CERT_FILE`",
+            );
         }
         (!names.is_empty()).then_some(finding)
     }

@@ -188,8 +188,21 @@ pub(crate) fn nearly_full(live: &Observation) -> Option<Finding> {
 pub(crate) fn with_more_room(finding: Finding, Size(size): Size) -> Finding {
     let quota = size.saturating_add(size / 2).checked_next_power_of_two().unwrap_or(u64::MAX);
     finding
-        .help(HintTask::SetQuota(quota).say(format!("write `ETCD_QUOTA_BACKEND_BYTES: \"{quota}\"` into `host.env`, apply that with `--restart all`, then run `--free-space` again")).asks(HintTask::Run(HintFlag::RESTART_ALL.into())))
-        .help(Hint::new("or delete keys or revoke leases, which etcd still allows, then run `--free-space` again").changes_flags())
+        .help(
+            HintTask::SetQuota(quota)
+                .say(format!(
+                    "write `ETCD_QUOTA_BACKEND_BYTES: \"{quota}\"` into `host.env`, apply that \
+                     with `--restart all`, then run `--free-space` again"
+                ))
+                .asks(HintTask::Run(HintFlag::RESTART_ALL.into())),
+        )
+        .help(
+            Hint::new(
+                "or delete keys or revoke leases, which etcd still allows, then run `--free-space` \
+                 again",
+            )
+            .changes_flags(),
+        )
 }
 
 /// The setting that limits the size of the database.

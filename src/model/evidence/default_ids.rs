@@ -1,7 +1,8 @@
 //! Recognizes the identity of an unconfigured etcd, such as the one that Debian's package starts.
 //!
-//! etcd derives its ids from its first peer URL and token, so every unconfigured etcd has the same ones. It keeps them when
-//! it is configured later. Matching default ids therefore prove nothing, and data with these ids may still be in real use.
+//! etcd derives its ids from its first peer URL and token, so every unconfigured etcd has the same ones. It keeps them
+//! when it is configured later. Matching default ids therefore prove nothing, and data with these ids may still be in
+//! real use.
 
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintPremise, HintTask};

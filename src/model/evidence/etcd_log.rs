@@ -315,8 +315,8 @@ fn read_line(line: &str) -> EtcdLogLine {
     EtcdLogLine { weight, text, remote, time }
 }
 
-/// Returns the age of a log line in seconds, and its message. `json` is the parsed line, unless it has the plain format of
-/// etcd 3.4. `zone` is the host's time zone, such as `+0100`.
+/// Returns the age of a log line in seconds, and its message. `json` is the parsed line, unless it has the plain format
+/// of etcd 3.4. `zone` is the host's time zone, such as `+0100`.
 fn age_and_message<'l>(
     line: &'l str,
     json: Option<&'l JsonLine>,

@@ -89,7 +89,8 @@ impl RecordedCluster {
         Self { file, name, observed_at, state: Err(errors.map(headline).collect()) }
     }
 
-    /// Parses the lines that name a file. A line whose recording cannot be read counts as a failure of that cluster only.
+    /// Parses the lines that name a file. A line whose recording cannot be read counts as a failure of that cluster
+    /// only.
     pub(crate) fn from_lines(text: &str) -> Vec<Self> {
         let parse = |line: &str| {
             let LineFields { file, name, last_change, failure } = json::read(line).ok()?;

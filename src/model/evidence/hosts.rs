@@ -140,8 +140,8 @@ pub struct HostSection {
     pub(crate) sites: MemberSites,
     /// The settings that `apply` writes, before it starts or restarts each of these members.
     pub(crate) settings: Vec<MemberChanges>,
-    /// The hosts that lack software or certificates. If there is one, the settings of all new members are final only once
-    /// it is prepared.
+    /// The hosts that lack software or certificates. If there is one, the settings of all new members are final only
+    /// once it is prepared.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) unprepared: Vec<UnpreparedHost>,
     /// What `apply` installs for the file's `install` section.

@@ -1,7 +1,8 @@
 //! Tracks the hosts on which the `install` hook may have left an etcd that has not run there yet.
 //!
 //! The version that a member runs says nothing about the version that its host will start. So a run records each call
-//! of that hook in the cluster before it begins, and the record counts until the member is seen to have started with it.
+//! of that hook in the cluster before it begins, and the record counts until the member is seen to have started with
+//! it.
 
 use std::collections::BTreeMap;
 
@@ -79,10 +80,23 @@ impl InstallRecords {
             let message = format!("it is unknown which etcd the next start of {member} will use");
             let is_older = member.version.is_some_and(|runs| version.is_minor_before(runs));
 
-            Code::InstalledVersionUnknown.warning(message)
-                .detail(format!("an apply began to install etcd {version} on its host, and {member} has not started with that since"))
-                .details(is_older.then(|| format!("etcd {version} cannot start there once a downgrade to it is cancelled")))
-                .help(HintPremise::Goal.say("to install `cluster.version` there and restart that member, apply a file that has `install.from` or an `install` hook").asks(HintTask::Apply))
+            Code::InstalledVersionUnknown
+                .warning(message)
+                .detail(format!(
+                    "an apply began to install etcd {version} on its host, and {member} has not \
+                     started with that since"
+                ))
+                .details(is_older.then(|| {
+                    format!("etcd {version} cannot start there once a downgrade to it is cancelled")
+                }))
+                .help(
+                    HintPremise::Goal
+                        .say(
+                            "to install `cluster.version` there and restart that member, apply a \
+                             file that has `install.from` or an `install` hook",
+                        )
+                        .asks(HintTask::Apply),
+                )
                 .into()
         };
 

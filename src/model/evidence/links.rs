@@ -13,7 +13,8 @@ pub struct BrokenLink(pub [MemberId; 2]);
 /// Finds an isolated member that can count as healthy once the voter `going` is down.
 ///
 /// An observation counts only one end of a broken link, and guesses which. The other end serves reads too, so the two
-/// may change places if every member that then counts reaches all the others. The number of healthy voters stays the same.
+/// may change places if every member that then counts reaches all the others. The number of healthy voters stays the
+/// same.
 pub(crate) fn stand_in<'a>(
     links: &[BrokenLink],
     live: &'a Observation,

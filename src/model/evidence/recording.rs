@@ -90,7 +90,8 @@ pub struct Evidence {
     /// Why the record of the last apply and of the settings is missing, if it could not be read.
     #[serde(rename = "unreadKeys", skip_serializing_if = "Option::is_none")]
     pub(crate) unread_keys: Option<UnreadKeys>,
-    /// Whether authentication is on, and etcdplan has logged in with the certificate of a `tls.admin` that the file drops.
+    /// Whether authentication is on, and etcdplan has logged in with the certificate of a `tls.admin` that the file
+    /// drops.
     #[serde(rename = "needsAdminCertificate", skip_serializing_if = "json::is_default")]
     pub(crate) needs_admin_certificate: bool,
     /// The members for which an apply has yet to run the `afterStart` hook.

@@ -201,7 +201,8 @@ impl Secrets {
         entry
     }
 
-    /// Returns the name of the first secret setting whose value here differs from the one that `planned` has a digest of.
+    /// Returns the name of the first secret setting whose value here differs from the one that `planned` has a digest
+    /// of.
     pub(crate) fn first_changed(&self, planned: &Topology) -> Option<String> {
         if planned.secret_digests().is_empty() {
             return None;

@@ -7,8 +7,10 @@ use crate::base::finding::{Code, Finding};
 use crate::base::help::StockHint;
 use crate::base::text::Text;
 
-const GRANT: &str = "for a user of your own that only reads, let one of its roles read them: `etcdctl role grant-permission ROLE read etcdplan/ --prefix`";
-const ADD_ROLE: &str = "if that user has no role, add one first: `etcdctl role add ROLE`, then `etcdctl user grant-role USER ROLE`";
+const GRANT: &str = "for a user of your own that only reads, let one of its roles read them: \
+    `etcdctl role grant-permission ROLE read etcdplan/ --prefix`";
+const ADD_ROLE: &str = "if that user has no role, add one first: `etcdctl role add ROLE`, then \
+    `etcdctl user grant-role USER ROLE`";
 const IF_NEWER: &str = "if a newer etcdplan has written it, use that version";
 const IF_DAMAGED: &str =
     "otherwise delete it while no apply is running: `etcdctl del etcdplan/last-apply`";

@@ -37,8 +37,8 @@ impl Intent {
         kind(one) == kind(other) && (is_for_cluster || one.member == other.member)
     }
 
-    /// Returns the record of the whole change, after a run with the intent `rest` has taken it over. That keeps the cluster
-    /// and the settings from before the change, which the way back needs.
+    /// Returns the record of the whole change, after a run with the intent `rest` has taken it over. That keeps the
+    /// cluster and the settings from before the change, which the way back needs.
     pub(crate) fn continued_with(&self, mut rest: Self) -> Self {
         let finished = self.finished_before(&rest.steps).into_iter().cloned();
         let starts = rest.steps.iter().filter(|step| step.op().starts());

@@ -40,8 +40,8 @@ pub struct Restarted {
     pub(crate) skipped: BTreeSet<MemberId>,
 }
 
-/// The inputs and progress of an unfinished change, over all of its runs. A later plan takes only facts from it, and its
-/// steps from the operator's own file.
+/// The inputs and progress of an unfinished change, over all of its runs. A later plan takes only facts from it, and
+/// its steps from the operator's own file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Intent {
@@ -273,8 +273,8 @@ impl Intent {
         })
     }
 
-    /// Returns the names given to `--restart`. Where those are not recorded, they are the members that restart for no other
-    /// known reason.
+    /// Returns the names given to `--restart`. Where those are not recorded, they are the members that restart for no
+    /// other known reason.
     pub(crate) fn named_restarts(&self) -> BTreeSet<Name> {
         self.restart.clone().unwrap_or_else(|| {
             let plain =

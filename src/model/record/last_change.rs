@@ -38,7 +38,8 @@ pub struct LastChange {
 pub struct RecordedFailure {
     /// When the member's process started, if it reported that after the failure.
     pub(crate) process: Option<u64>,
-    /// Whether the member rejected a write. Otherwise it crashed, did not stay healthy, or failed its `afterStart` hook.
+    /// Whether the member rejected a write. Otherwise it crashed, did not stay healthy, or failed its `afterStart`
+    /// hook.
     pub(crate) rejects_writes: bool,
 }
 

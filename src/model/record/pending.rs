@@ -1,7 +1,7 @@
 //! What an unfinished apply has left to do, as facts about members. The member list shows none of them.
 //!
-//! No fact holds a step, a path or a command. The planner takes those from the operator's own file, so whoever can write
-//! to the cluster cannot choose them.
+//! No fact holds a step, a path or a command. The planner takes those from the operator's own file, so whoever can
+//! write to the cluster cannot choose them.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -89,12 +89,12 @@ pub struct Host {
     /// etcd's --listen-peer-urls; default: the peer URLs. A list closes all other listeners except those on loopback.
     #[serde(rename = "listenPeerURLs")]
     pub listen_peer_urls: Urls,
-    /// etcd's --listen-client-urls; default: the member's own client URLs. A list closes all other listeners except those
-    /// on loopback and Unix sockets.
+    /// etcd's --listen-client-urls; default: the member's own client URLs. A list closes all other listeners except
+    /// those on loopback and Unix sockets.
     #[serde(rename = "listenClientURLs")]
     pub listen_client_urls: Urls,
-    /// The variables of the listen URLs that the file lists, although they only repeat the default. They are left out of
-    /// the topology's digest, so a plan stores them in `requires`.
+    /// The variables of the listen URLs that the file lists, although they only repeat the default. They are left out
+    /// of the topology's digest, so a plan stores them in `requires`.
     #[serde(skip)]
     pub listed_defaults: BTreeSet<String>,
     /// Extra environment variables for etcd.

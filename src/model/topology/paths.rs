@@ -49,8 +49,8 @@ pub(super) fn folder_of(file: &str) -> &Path {
     Path::new(file).parent().unwrap_or(Path::new(""))
 }
 
-/// Returns the certificates in a file as PEM, and nothing else from it: it may also hold a key. Returns `None` if it has
-/// none, or cannot be read.
+/// Returns the certificates in a file as PEM, and nothing else from it: it may also hold a key. Returns `None` if it
+/// has none, or cannot be read.
 pub(super) fn certificates_at(
     folder: &Path,
     path: &str,

@@ -96,7 +96,8 @@ fn allow_null(property: &mut Value) {
 
 /// Adds `address` to the schema of a member, as an alternative to its URLs.
 fn add_address(schema: &mut Schema) {
-    let about = "Short for the peer URL on port 2380 and the client URL on port 2379, with https if the file has `tls`.";
+    let about = "Short for the peer URL on port 2380 and the client URL on port 2379, with https \
+        if the file has `tls`.";
     add_property(schema, "address", json!({ "description": about, "type": "string" }));
     schema.insert("required".into(), json!(["name"]));
     let either = json!([{ "required": ["address"] }, { "required": short_forms::URLS.map(|(field, _)| field) }]);

@@ -1,7 +1,8 @@
 //! A topology as plans store it, and the digests of it that stored ids are computed from.
 //!
-//! Open pull requests, saved plans and the clusters' records all hold these ids. So the names and the order of the fields
-//! here are frozen, and a new field must be left out at its default. What these views omit, a plan has in `requires`.
+//! Open pull requests, saved plans and the clusters' records all hold these ids. So the names and the order of the
+//! fields here are frozen, and a new field must be left out at its default. What these views omit, a plan has in
+//! `requires`.
 
 use serde::{Serialize, Serializer};
 
@@ -167,8 +168,8 @@ impl TopologyFile {
         self.file_digest(self.extras_digest().as_deref())
     }
 
-    /// Returns a digest of the hooks, `onFailedJoin`, ssh access and the CAs, and of whether the file has ever compared its
-    /// settings. Returns `None` for a v1 file with none of these.
+    /// Returns a digest of the hooks, `onFailedJoin`, ssh access and the CAs, and of whether the file has ever compared
+    /// its settings. Returns `None` for a v1 file with none of these.
     pub(crate) fn extras_digest(&self) -> Option<String> {
         let removes_failed_joins = self.policy.on_failed_join == OnFailedJoin::Remove;
         let extras = (self.hooks.clone(), removes_failed_joins, !self.has_never_compared());

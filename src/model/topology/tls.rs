@@ -102,7 +102,8 @@ impl Tls {
         (self.lifetime.0.as_secs() / 3).cast_signed()
     }
 
-    /// Reads the certificates of all CAs. A file without any refuses a plan, but no command that only reads the cluster.
+    /// Reads the certificates of all CAs. A file without any refuses a plan, but no command that only reads the
+    /// cluster.
     pub(super) fn read_certificates(&mut self, folder: &Path, files: &mut dyn SharedFiles) {
         let mut seen = BTreeSet::new();
         for Authority { ca, trust, .. } in TlsSide::BOTH.map(|side| self.authority(side)) {

@@ -62,7 +62,8 @@ impl ApplyJobRun<'_> {
             (Some(JobInterruption::NoRecord), _) => {
                 exit = Exit::Error;
                 format!(
-                    "The job applies a change only after it has recorded that in the comment, which it could not write. Check the token's permissions, then {resume}."
+                    "The job applies a change only after it has recorded that in the comment, \
+                     which it could not write. Check the token's permissions, then {resume}."
                 )
             }
             (None, Some((stage, cause))) => {
@@ -142,8 +143,8 @@ impl ApplyJobRun<'_> {
         alert(kind, &paragraphs)
     }
 
-    /// Builds the hint for resuming a rollout. Offers only `rerun` if the workflow has no manual trigger, or if starting
-    /// it would also release a reverted change.
+    /// Builds the hint for resuming a rollout. Offers only `rerun` if the workflow has no manual trigger, or if
+    /// starting it would also release a reverted change.
     pub(super) fn how_to_resume(&self, rerun: &str) -> String {
         match &self.job.how_to_resume {
             Some(how) if !self.has_unreported_revert() => {
@@ -180,7 +181,8 @@ impl ApplyJobRun<'_> {
         let (noun, resume) = (&self.job.noun, self.how_to_resume("re-run this job"));
         let revert = format!("To cancel the change instead, revert its whole {noun}.");
         let manual = format!(
-            "To continue, start the manual run for that file. It shows the current plan, and applies it when you confirm its id. Then {resume}. {revert}"
+            "To continue, start the manual run for that file. It shows the current plan, and \
+             applies it when you confirm its id. Then {resume}. {revert}"
         );
         let is_refused =
             stage.target.live.as_ref().is_some_and(|live| live.need == PlanStatus::Refused);
@@ -192,7 +194,8 @@ impl ApplyJobRun<'_> {
                 format!("Its plan is refused, and the log names any flag that it needs. {manual}")
             }
             StopReason::Unreviewed if lacks_request && stage.target.is_in_push => format!(
-                "No {noun} with a comment by {} was found for this change. If one was merged just now, a re-run may find it. {manual}",
+                "No {noun} with a comment by {} was found for this change. If one was merged just \
+                 now, a re-run may find it. {manual}",
                 span(&self.job.account)
             ),
             StopReason::Unreviewed => format!(
@@ -209,14 +212,16 @@ impl ApplyJobRun<'_> {
                 format!("Correct that file in a new {noun}. {revert}")
             }
             StopReason::Refused | StopReason::Unseen => format!(
-                "Repair the cause, then {resume}. If that cluster needs a flag, such as `--bootstrap`, start the manual run for its file first."
+                "Repair the cause, then {resume}. If that cluster needs a flag, such as \
+                 `--bootstrap`, start the manual run for its file first."
             ),
             StopReason::Stopped | StopReason::FailedBefore => {
                 let name = |review: &Review| Some(format!("{}{}", self.job.sign, review.request?));
                 let newest = stage.target.reviews.first().and_then(name).unwrap_or_default();
                 match stage.target.stopped_review().and_then(name).filter(|it| *it != newest) {
                     Some(stopped) => format!(
-                        "{newest} may have been merged before the rollout of {stopped} stopped. To apply the plan of {newest}, {resume}."
+                        "{newest} may have been merged before the rollout of {stopped} stopped. To \
+                         apply the plan of {newest}, {resume}."
                     ),
                     None => format!(
                         "The change of {newest} needs a manual decision. If it is safe now, {resume}. {revert}"
@@ -251,7 +256,8 @@ impl ApplyJobRun<'_> {
             None => " If that commit has no run, push any change that starts one.",
         };
         format!(
-            "Only a run of the newer commit {newest} may apply the rest. If that run has ended without doing so, {resume}.{without_run}"
+            "Only a run of the newer commit {newest} may apply the rest. If that run has ended \
+             without doing so, {resume}.{without_run}"
         )
     }
 

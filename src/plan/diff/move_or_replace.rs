@@ -101,12 +101,20 @@ pub(super) fn refuse(
     // An interrupted move looks the same, and must not become a removal.
     if kind == ChangeKind::Move && matches!(live.health, Health::Dead | Health::Unknown) {
         let message = format!("cannot move the data of {name}: it is {}", live.health);
-        return Code::CannotMoveDownMember.refusal(message)
-        .detail("etcdplan did not see the data on the member's host, and has no record of an interrupted move for this command")
-        .help(Hint::continue_the_move())
-        .help(HintTask::BringBack.say(format!("start {name} where its data is")).about([name]))
-        .help(HintPremise::Goal.when("to discard the member's data, and get a new copy from the leader").run(HintFlag::replace(name)))
-        .into();
+        return Code::CannotMoveDownMember
+            .refusal(message)
+            .detail(
+                "etcdplan did not see the data on the member's host, and has no record of an \
+                 interrupted move for this command",
+            )
+            .help(Hint::continue_the_move())
+            .help(HintTask::BringBack.say(format!("start {name} where its data is")).about([name]))
+            .help(
+                HintPremise::Goal
+                    .when("to discard the member's data, and get a new copy from the leader")
+                    .run(HintFlag::replace(name)),
+            )
+            .into();
     }
 
     (wanted.protect && kind.removes()).then(|| {

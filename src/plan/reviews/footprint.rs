@@ -9,8 +9,8 @@ use crate::base::text::sha256;
 use crate::model::cluster::observation::Observation;
 use crate::model::record::reviewed_scope::{CHANGE_ID_LENGTH, ReviewedScope};
 
-/// The number of hex digits in the digest of an effect. With much fewer, a forged recording could show a harmless effect
-/// that has the digest of another.
+/// The number of hex digits in the digest of an effect. With much fewer, a forged recording could show a harmless
+/// effect that has the digest of another.
 const EFFECT_LENGTH: usize = 16;
 
 /// The number of hex digits in the digest of a member list, and of an effect in a comment of etcdplan 0.8 or earlier.

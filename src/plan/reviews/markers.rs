@@ -31,7 +31,8 @@ const CLUSTER: &str = "<!-- etcdplan:v1 ";
 const SHOWN: &str = "<!-- etcdplan:shown ";
 const RESULT: &str = "<!-- etcdplan:result ";
 
-/// How long a comment may be with its footprints, in bytes. GitHub takes 65,536 characters, and a result needs the rest.
+/// How long a comment may be with its footprints, in bytes. GitHub takes 65,536 characters, and a result needs the
+/// rest.
 const LIMIT: usize = 61_000;
 
 /// The parsed comment on a pull request, as written by this or an earlier release.

@@ -193,8 +193,8 @@ impl ListenerSetting<'_> {
         if chosen.is_empty() { listened } else { chosen }
     }
 
-    /// Whether the client URLs switch to a scheme that the member already serves beside the old one. Clients move later,
-    /// so the old listeners stay until the file lists the listeners without them.
+    /// Whether the client URLs switch to a scheme that the member already serves beside the old one. Clients move
+    /// later, so the old listeners stay until the file lists the listeners without them.
     fn switches_scheme(&self, present: &Urls) -> bool {
         let schemes = |urls: &Urls| -> BTreeSet<bool> {
             urls.iter().filter(|url| !url.is_socket()).map(Url::is_https).collect()

@@ -35,7 +35,8 @@ impl Plan {
     pub(crate) fn shown_settings(&self, step: &Step) -> Vec<ChangedSetting> {
         let mut shown = self.changed_settings(step);
 
-        // If the host shows why the member restarts, drop the changes whose old value is unknown or is not the real one.
+        // If the host shows why the member restarts, drop the changes whose old value is unknown or is not the real
+        // one.
         if self.drift_at(step).is_some() {
             let running = self.facts_before(step).and_then(HostFacts::running);
             shown.retain(|ChangedSetting { key, from, .. }| {

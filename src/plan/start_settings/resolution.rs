@@ -111,7 +111,7 @@ impl SettingsEvidence<'_> {
         let is_restored = is_dropped && self.may_restore(key, original);
 
         if key.is_listener() && !is_restored && setting.given == GivenValue::Never {
-            // The file has listed the URLs that the original lacks, so a start closes those that it has dropped.
+            // Only the file can have added URLs to the original. Recording them lets a start close the dropped ones.
             let added = added_urls(&urls(&host.current, key), original);
             if !added.is_empty() {
                 setting.given = GivenValue::Known(added.to_string());

@@ -16,8 +16,8 @@ const FOLDER: &str = "/etc/etcd/pki";
 /// How the paths of the `tls.admin` certificates and keys begin.
 pub(crate) const ADMIN_FILES: &str = "/etc/etcd/pki/etcdplan-admin";
 
-/// Returns the paths of the `tls.admin` certificate and key for a member with these settings. Members that share a host have
-/// different server certificates, so each gets its own.
+/// Returns the paths of the `tls.admin` certificate and key for a member with these settings. Members that share a host
+/// have different server certificates, so each gets its own.
 pub(crate) fn admin_paths(
     values: &SettingValues,
     supervisor: &Supervisor,

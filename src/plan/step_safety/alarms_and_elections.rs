@@ -28,8 +28,16 @@ pub(crate) fn troubles(live: &Observation) -> Vec<Finding> {
 pub(crate) fn unfinished_apply(live: &Observation) -> Option<Finding> {
     let LastApply { plan_id, by, .. } = live.last_apply.as_ref().filter(|last| !last.finished)?;
     let (plan, by) = (plan_id.as_str(), by.as_str());
-    Code::UnfinishedApply.warning(format!("an apply has not finished: {by}, plan {plan}"))
-        .help(HintPremise::Confirmed.say("if that apply is no longer running: run its command again, with the same file and flags").asks(HintTask::ContinueApply))
+    Code::UnfinishedApply
+        .warning(format!("an apply has not finished: {by}, plan {plan}"))
+        .help(
+            HintPremise::Confirmed
+                .say(
+                    "if that apply is no longer running: run its command again, with the same file \
+                     and flags",
+                )
+                .asks(HintTask::ContinueApply),
+        )
         .into()
 }
 

@@ -4,7 +4,8 @@
 //! member needs new connections to and from every other member. etcd reads its certificate and key at each
 //! handshake (`GetCertificate` in `transport/listener.go`), so a handshake shows the files as they are now.
 //!
-//! A driver that probes hosts also checks the files that a member will start with: `planner/host_readiness/start_obstacles/`.
+//! A driver that probes hosts also checks the files that a member will start with:
+//! `planner/host_readiness/start_obstacles/`.
 
 use std::collections::BTreeSet;
 

@@ -66,14 +66,20 @@ fn still_full(evidence: &NamedEvidence, assumed_quota: Option<Size>) -> Option<F
         .refusal("the database is still full, so the alarm stays")
         .details(full().filter_map(LiveMember::fullness));
     if full().all(|member| member.role == Role::Learner) {
-        let help = HintTask::UndoEdits.say("a learner cannot be defragmented, so replace it, with a file that changes nothing else");
+        let help = HintTask::UndoEdits.say(
+            "a learner cannot be defragmented, so replace it, with a file that changes nothing \
+             else",
+        );
         let flags = HintFlag::Replace(HintMembers::named(full())).and(HintFlag::AllowOutage);
         return Some(finding.help(help.run(flags)));
     }
 
     let cut_off: Vec<_> = full().filter(|member| member.health == Health::Isolated).collect();
     if !cut_off.is_empty() {
-        let help = HintTask::UndoEdits.say("only a healthy member is defragmented, so restart it, with a file that changes nothing else");
+        let help = HintTask::UndoEdits.say(
+            "only a healthy member is defragmented, so restart it, with a file that changes \
+             nothing else",
+        );
         let flags = HintFlag::Restart(HintMembers::named(&cut_off)).and(HintFlag::AllowOutage);
         return Some(finding.help(help.run(flags)));
     }

@@ -47,8 +47,8 @@ const LOSES_WRITES_ALONE: &[Range<Version>] = &[v(4, 0)..v(4, 21), v(5, 0)..v(5,
 /// These releases also have the RBAC fix for an empty `range_end` (etcd pull request 23013).
 const HOST_CRASH_FIXES: [Version; 3] = [v(5, 37), v(6, 18), v(7, 5)];
 
-/// The releases whose HTTP gateway can act as the user in its member's server certificate. Their fixes are announced, but
-/// not released, so only a cluster that has such a user is warned.
+/// The releases whose HTTP gateway can act as the user in its member's server certificate. Their fixes are announced,
+/// but not released, so only a cluster that has such a user is warned.
 const GATEWAY_ACTS_AS_SERVER: KnownBug = KnownBug {
     trigger: BugTrigger::Nothing,
     versions: &[v(4, 0)..v(5, 38), v(6, 0)..v(6, 19), v(7, 0)..v(7, 6)],

@@ -53,10 +53,17 @@ pub(super) fn next_leader_reaches_everyone(case: &RuleContext<'_>) -> Option<Fin
         return Some(finding.detail("allowed by `--allow-outage`"));
     }
 
-    Code::WouldIsolateMember.not_yet(message)
+    Code::WouldIsolateMember
+        .not_yet(message)
         .detail(evidence)
         .help("let both reach each other's peer URL: check firewalls and peer certificates")
-        .help(Hint::new("if the repair needs a restart: first restart only the end that needs it, with `--restart NAME`").changes_flags())
+        .help(
+            Hint::new(
+                "if the repair needs a restart: first restart only the end that needs it, with \
+                 `--restart NAME`",
+            )
+            .changes_flags(),
+        )
         .help(Hint::when("to accept that the member is cut off").run(HintFlag::AllowOutage))
         .into()
 }

@@ -60,8 +60,8 @@ impl NamedEvidence {
 
 /// Chooses the voter that takes over if `member` leads.
 ///
-/// The `suspects` come last. Among the others, it prefers one that stays up, which avoids a second transfer, and then one
-/// that has not just started, whose peers are more likely to be connected to it.
+/// The `suspects` come last. Among the others, it prefers one that stays up, which avoids a second transfer, and then
+/// one that has not just started, whose peers are more likely to be connected to it.
 fn successor_of<'c>(
     member: &Name,
     cluster: &'c ClusterModel,

@@ -135,7 +135,8 @@ impl NextQuota {
 
         let is_refused = match self.situation {
             QuotaSituation::Restart | QuotaSituation::Join => is_lower.unwrap_or(size > self.quota),
-            // Without an alarm, a database that is much larger than this quota, or than the default, has had another one.
+            // Without an alarm, a database that is much larger than this quota, or than the default, has had another
+            // one.
             QuotaSituation::Outage => is_lower.unwrap_or(
                 self.quota == DEFAULT_QUOTA || size.0 - self.quota.0 > self.quota.min(OVERSHOOT).0,
             ),

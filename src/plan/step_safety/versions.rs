@@ -67,9 +67,17 @@ pub(super) fn all_take_part_in_a_downgrade(case: &RuleContext<'_>) -> Option<Fin
     let down: Vec<_> = down.map(|(name, member)| format!("{name} is {}", member.health)).collect();
     when(!down.is_empty())?;
 
-    Code::NotReadyForDowngrade.not_yet("a downgrade needs every member to be healthy")
+    Code::NotReadyForDowngrade
+        .not_yet("a downgrade needs every member to be healthy")
         .details(down)
-        .help(HintTask::SetRunningVersion.say("first bring back or remove each unhealthy member, with `cluster.version` set to the running version").asks(HintTask::BringBackOrRemove))
+        .help(
+            HintTask::SetRunningVersion
+                .say(
+                    "first bring back or remove each unhealthy member, with `cluster.version` set \
+                     to the running version",
+                )
+                .asks(HintTask::BringBackOrRemove),
+        )
         .into()
 }
 
@@ -78,8 +86,12 @@ pub(super) fn learners_fit_the_older_etcd(case: &RuleContext<'_>) -> Option<Find
     let Op::EnableDowngrade { to } = case.op else { return None };
     let learners = case.cluster.learners().count();
     when(*to < Version::new(3, 6, 0) && learners > 1)?;
-    Code::NotReadyForDowngrade.refusal(format!("etcd {to} allows one learner, and there are {learners}"))
-        .help(HintTask::SetRunningVersion.say("first promote or remove the extra learners, with `cluster.version` set to the running version"))
+    Code::NotReadyForDowngrade
+        .refusal(format!("etcd {to} allows one learner, and there are {learners}"))
+        .help(HintTask::SetRunningVersion.say(
+            "first promote or remove the extra learners, with `cluster.version` set to the running \
+             version",
+        ))
         .into()
 }
 

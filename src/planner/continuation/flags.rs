@@ -45,7 +45,8 @@ pub(super) fn resolve(
     (rest, true)
 }
 
-/// Whether `--replace` means a member that is gone or is being replaced already, so that the name is its successor's by now.
+/// Whether `--replace` means a member that is gone or is being replaced already, so that the name is its successor's by
+/// now.
 ///
 /// That holds for any file. But a successor that has failed must be replaced in turn.
 fn is_replaced(

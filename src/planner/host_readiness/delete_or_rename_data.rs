@@ -56,7 +56,8 @@ impl ObstacleToKeeping {
             .detail(format!("{member} {why}, so it may have writes that the cluster lacks"));
         let move_away = |data: &str, then: &str| {
             HintTask::Repeat.say(format!(
-                "or stop and disable etcd there, move {data} and any separate WAL to another disk, {then}and run the same command again"
+                "or stop and disable etcd there, move {data} and any separate WAL to another disk, \
+                 {then}and run the same command again"
             ))
         };
 
@@ -64,7 +65,10 @@ impl ObstacleToKeeping {
             Self::NoProgram => {
                 let refusal = refusal
                     .detail("`driver.exec` has no `putAside` program to rename the data")
-                    .help(HintTask::AddPutAside.say("add a `putAside` program that renames the data directory to `ETCDPLAN_ASIDE_DIR`"));
+                    .help(HintTask::AddPutAside.say(
+                        "add a `putAside` program that renames the data directory to \
+                         `ETCDPLAN_ASIDE_DIR`",
+                    ));
                 // Only the `check` program can show that the data is gone.
                 let has_check = plan.topology.driver.has_check();
                 let then = if has_check { "" } else { "then set `policy.wipeRemoved: true`, " };

@@ -1,7 +1,7 @@
 //! Which private keys a change deletes, because their member leaves their host, or the file drops `tls.admin`.
 //!
-//! etcd accepts a member's certificate as a client's until it expires, so a key on a retired host opens the cluster. Only
-//! keys that etcdplan has generated are deleted: an installer may have given the same key to other programs.
+//! etcd accepts a member's certificate as a client's until it expires, so a key on a retired host opens the cluster.
+//! Only keys that etcdplan has generated are deleted: an installer may have given the same key to other programs.
 
 use std::collections::BTreeSet;
 

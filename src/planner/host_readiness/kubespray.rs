@@ -31,7 +31,10 @@ pub(super) fn with_snippet(
         .detail("these variables describe the hosts as this plan leaves them:")
         .details(snippet.iter().map(|line| Text::verbatim(line)));
     if file == KubesprayFile::Events {
-        finding = finding.detail("kubespray also gives these variables to the main cluster: keep the entries that it needs");
+        finding = finding.detail(
+            "kubespray also gives these variables to the main cluster: keep the entries that it \
+             needs",
+        );
     }
 
     finding = finding.help(
@@ -42,7 +45,8 @@ pub(super) fn with_snippet(
     Some(finding)
 }
 
-/// Builds the warning for a plan that has not read the hosts, if an earlier apply has recorded that kubespray manages them.
+/// Builds the warning for a plan that has not read the hosts, if an earlier apply has recorded that kubespray manages
+/// them.
 pub(crate) fn from_record(plan: &Plan, evidence: &Evidence) -> Option<Finding> {
     if !evidence.is_managed_by_kubespray || evidence.hosts.is_some() {
         return None;

@@ -106,11 +106,18 @@ impl Provisions {
     fn shared_file(&self) -> Option<Finding> {
         let mut owners = BTreeMap::new();
         self.all().find_map(|Provision { member, host, tls, unit, .. }| {
-            let certificates = tls.iter().filter(|write| write.certificate().is_some()).map(|write| &write.path);
+            let certificates =
+                tls.iter().filter(|write| write.certificate().is_some()).map(|write| &write.path);
             let mut files = unit.iter().map(|unit| &unit.name).chain(certificates);
-            let (file, other) = files.find_map(|file| Some((file, owners.insert((host, file), member).filter(|it| *it != member)?)))?;
-            let refusal = Code::FileIsNotOurs.refusal(format!("`{host}`: {other} and {member} would share `{file}`"));
-            Some(refusal.help("give each its own `host.unit` and `host.dataDir`, and its own TLS paths in `host.env`"))
+            let (file, other) = files.find_map(|file| {
+                Some((file, owners.insert((host, file), member).filter(|it| *it != member)?))
+            })?;
+            let refusal = Code::FileIsNotOurs
+                .refusal(format!("`{host}`: {other} and {member} would share `{file}`"));
+            Some(refusal.help(
+                "give each its own `host.unit` and `host.dataDir`, and its own TLS paths in \
+                 `host.env`",
+            ))
         })
     }
 }

@@ -1,6 +1,7 @@
 //! Which certificates and CA files a run writes for the file's `tls` section, and which members must then restart.
 //!
-//! etcd reads its certificate at each handshake, so a renewal needs no restart. It reads its CA files only at its start.
+//! etcd reads its certificate at each handshake, so a renewal needs no restart. It reads its CA files only at its
+//! start.
 
 mod admin;
 mod authorities;
@@ -145,7 +146,8 @@ pub(crate) fn has_expired_ca<'a>(topology: &'a Topology, hosts: &'a MemberSites)
     topology.members.iter().filter_map(member).any(|member| member.has_expired_ca())
 }
 
-/// Describes each file that still differs from the `tls` section. With `renews_by_age`, one that is due for renewal does.
+/// Describes each file that still differs from the `tls` section. With `renews_by_age`, one that is due for renewal
+/// does.
 pub(crate) fn differences(
     topology: &Topology,
     now: &Recording,

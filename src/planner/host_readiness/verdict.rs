@@ -210,8 +210,8 @@ pub(crate) fn check_disks_for_upgrade(plan: &Plan, disks: &DiskInspections) -> V
     findings
 }
 
-/// The [`LastCheck`](crate::plan::start_settings::LastCheck) of every start over ssh. Returns the changes of settings that are
-/// still to be written.
+/// The [`LastCheck`](crate::plan::start_settings::LastCheck) of every start over ssh. Returns the changes of settings
+/// that are still to be written.
 pub(crate) fn check_at_start(
     topology: &Topology,
     job: &Job,

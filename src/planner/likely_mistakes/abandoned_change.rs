@@ -11,7 +11,8 @@ use crate::plan::job::Job;
 use crate::plan::purpose::PlanPurpose;
 use crate::planner::likely_mistakes::leftovers::skipped_stop;
 
-/// Warns of the hosts that an unfinished apply was to give a member or take it from, and that this plan no longer looks at.
+/// Warns of the hosts that an unfinished apply was to give a member or take it from, and that this plan no longer looks
+/// at.
 pub(crate) fn warning(plan: &Plan, intent: &Intent) -> Option<Finding> {
     if plan.purpose() != PlanPurpose::Change || plan.is_refused() {
         return None;

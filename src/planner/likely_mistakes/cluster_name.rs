@@ -74,8 +74,19 @@ pub(crate) fn check_recorded_name(
     Err(Code::NameNotRecorded
         .refusal("this plan keeps no member, and the cluster has not recorded its name yet")
         .details(members)
-        .help(HintPremise::Mistake.say("if this file is a copy, correct its endpoints and `cluster.id`"))
-        .help(HintPremise::Confirmed.say("if these are the members to change, first apply the file as it was before your edit, which records the name").asks(HintTask::RecordName).asks(HintTask::Apply)))
+        .help(
+            HintPremise::Mistake
+                .say("if this file is a copy, correct its endpoints and `cluster.id`"),
+        )
+        .help(
+            HintPremise::Confirmed
+                .say(
+                    "if these are the members to change, first apply the file as it was before \
+                     your edit, which records the name",
+                )
+                .asks(HintTask::RecordName)
+                .asks(HintTask::Apply),
+        ))
 }
 
 /// Whether the file has a peer URL of a member of `live` that no step removes.
@@ -168,7 +179,8 @@ fn change_under_other_name(plan: &Plan, recorded: &str) -> Finding {
         .detail("a cluster is renamed only by an apply that changes nothing else")
         .help(Hint::correct_endpoints())
         .help(format!(
-            "if this file is for `{recorded}`, set `cluster.name` back to that, and rename the cluster after this change"
+            "if this file is for `{recorded}`, set `cluster.name` back to that, and rename the \
+             cluster after this change"
         ))
 }
 

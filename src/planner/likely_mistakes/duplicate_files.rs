@@ -114,8 +114,8 @@ impl<K: Ord + Clone> ClusterIndex<K> {
         }
     }
 
-    /// Returns the first entries that [overlap](ClusterIdentity::overlap) `identity`: as many as a finding lists, and one
-    /// more for the identity's own entry.
+    /// Returns the first entries that [overlap](ClusterIdentity::overlap) `identity`: as many as a finding lists, and
+    /// one more for the identity's own entry.
     pub(crate) fn first_matches(&self, identity: &ClusterIdentity) -> Vec<&K> {
         let by_address =
             if identity.id.is_some() { &self.without_id_by_address } else { &self.by_address };

@@ -1,5 +1,5 @@
-//! What a change leaves on hosts beyond what the file describes. It is named, and never cleaned up: leftover data may be
-//! the last copy of something.
+//! What a change leaves on hosts beyond what the file describes. It is named, and never cleaned up: leftover data may
+//! be the last copy of something.
 
 use std::collections::BTreeSet;
 
@@ -132,7 +132,8 @@ pub(super) fn skipped_stop(plan: &Plan, action: &Action) -> Option<Job> {
     Job::for_step(plan, &skipped, &plan.base)
 }
 
-/// Describes the settings and the supervisor of a member that has left. `is_stopped` says whether a step has stopped it.
+/// Describes the settings and the supervisor of a member that has left. `is_stopped` says whether a step has stopped
+/// it.
 fn installation(facts: &HostFacts, is_stopped: bool) -> Vec<String> {
     let settings = settings_file(facts).map(|file| format!("its settings in `{file}`"));
     let supervisor = match &facts.supervisor {

@@ -84,8 +84,8 @@ pub(crate) fn check_installed(
     })
 }
 
-/// Refuses to end an outage if every member would start with a later minor version than its data and the file have. While
-/// one member has the old version, the cluster keeps it too.
+/// Refuses to end an outage if every member would start with a later minor version than its data and the file have.
+/// While one member has the old version, the cluster keeps it too.
 pub(crate) fn check_outage(topology: &Topology, remains: &RecoveryEvidence) -> Option<Finding> {
     let data = version_of_data(remains)?;
     let limit = topology.cluster.version.map_or(data, |asked| asked.max(data));

@@ -85,8 +85,15 @@ pub(crate) fn with_first_restarts<'p>(
     correct_addresses_first(&mut graph, plan);
 
     if is_cyclic_directed(&graph) {
-        return Err(Code::MembersSwapAddresses.refusal("members would take over each other's addresses or directories, so no order of steps works")
-            .help(HintTask::Repeat.say("give one of them another host or other ports first, then plan again")));
+        return Err(Code::MembersSwapAddresses
+            .refusal(
+                "members would take over each other's addresses or directories, so no order of \
+                 steps works",
+            )
+            .help(
+                HintTask::Repeat
+                    .say("give one of them another host or other ports first, then plan again"),
+            ));
     }
     Ok(graph)
 }

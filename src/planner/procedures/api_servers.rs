@@ -4,8 +4,8 @@
 //! stop all API servers -> stop the members -> restore -> for each member: start or join it -> start its API server
 //! ```
 //!
-//! An API server that runs through a restore keeps objects in its cache that no longer exist. It also hangs without etcd,
-//! and the kubelet waits for its answer before it starts etcd's pod.
+//! An API server that runs through a restore keeps objects in its cache that no longer exist. It also hangs without
+//! etcd, and the kubelet waits for its answer before it starts etcd's pod.
 
 use std::collections::BTreeSet;
 

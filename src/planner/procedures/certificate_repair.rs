@@ -1,5 +1,5 @@
-//! The plan that only replaces rejected certificates or an expired CA, or adds those of `tls.admin`. Until then, etcdplan may
-//! be kept out, so it needs no answer from the cluster.
+//! The plan that only replaces rejected certificates or an expired CA, or adds those of `tls.admin`. Until then,
+//! etcdplan may be kept out, so it needs no answer from the cluster.
 
 use crate::base::finding::{Code, Finding};
 use crate::model::evidence::hosts::{MemberSites, TlsWrite};

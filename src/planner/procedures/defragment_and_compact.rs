@@ -278,8 +278,12 @@ impl UpkeepPlanner<'_> {
             self.databases.get(member).is_some_and(|database| database.keys.is_none())
         };
         let silent = names(self.plan.base.members.iter().filter(is_silent), ", ");
-        let finding = Code::DefragmentWithoutMetrics.warning(format!("`/metrics` of {silent} could not be read"))
-            .detail("without the metrics, `apply` may not detect a snapshot transfer in progress, or a quota that is too small");
+        let finding = Code::DefragmentWithoutMetrics
+            .warning(format!("`/metrics` of {silent} could not be read"))
+            .detail(
+                "without the metrics, `apply` may not detect a snapshot transfer in progress, or a \
+                 quota that is too small",
+            );
         (!silent.is_empty()).then_some(finding)
     }
 }

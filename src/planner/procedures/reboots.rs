@@ -126,9 +126,25 @@ fn member_is_down(plan: &Plan, change: &Change, earlier: &Reboots) -> Option<Fin
 /// Adds hints on how to bring back or replace a member that blocks the reboots.
 pub(crate) fn with_repairs(finding: Finding, member: &LiveMember) -> Finding {
     finding
-        .help(HintTask::BringBack.say(format!("bring back {member}, and run the same command again")).about([member]))
-        .help(HintPremise::DataIsLost.when("if its data is lost").say("replace it, without `--reboot`").run(HintFlag::replace(member)))
-.help(HintPremise::HostIsGone.say("if its host is gone, replace its entry in the file with one for a new host, and leave out `--reboot`").asks(HintTask::ReplaceHost))
+        .help(
+            HintTask::BringBack
+                .say(format!("bring back {member}, and run the same command again"))
+                .about([member]),
+        )
+        .help(
+            HintPremise::DataIsLost
+                .when("if its data is lost")
+                .say("replace it, without `--reboot`")
+                .run(HintFlag::replace(member)),
+        )
+        .help(
+            HintPremise::HostIsGone
+                .say(
+                    "if its host is gone, replace its entry in the file with one for a new host, \
+                     and leave out `--reboot`",
+                )
+                .asks(HintTask::ReplaceHost),
+        )
 }
 
 /// Blocks a reboot that could not be detected afterwards. Without a probe of the host, only the start time of etcd
@@ -168,11 +184,13 @@ fn continuation(plan: &Plan, earlier: &Reboots) -> Option<Finding> {
     let lines = members.filter_map(|member| match earlier.0.get(&member.id)? {
         HostRebootState::Due => None,
         HostRebootState::Requested { .. } => Some(format!(
-            "the reboot for {member} has begun: its hook has run, and the request is repeated only if the host has not gone down"
+            "the reboot for {member} has begun: its hook has run, and the request is repeated only \
+             if the host has not gone down"
         )),
-        HostRebootState::Done => {
-            Some(format!("the host of {member} has booted{}, and is not rebooted again", at_start_of(member)))
-        }
+        HostRebootState::Done => Some(format!(
+            "the host of {member} has booted{}, and is not rebooted again",
+            at_start_of(member)
+        )),
     });
 
     let lines: Vec<_> = lines.collect();

@@ -50,8 +50,8 @@ use warnings::who_was_a_member;
 pub(crate) enum RecoveryMethod<'a> {
     /// A restart or a restore, as `recover` allows, with or without `--in-place`.
     Any { in_place: bool },
-    /// Starts the stopped members in `named` (`--restart`). Running voters that are also in `reverted`, whose unfinished
-    /// change the file undoes, may be restarted afterwards.
+    /// Starts the stopped members in `named` (`--restart`). Running voters that are also in `reverted`, whose
+    /// unfinished change the file undoes, may be restarted afterwards.
     Start { named: &'a BTreeSet<Name>, reverted: &'a BTreeSet<Name> },
 }
 

@@ -54,7 +54,13 @@ pub(crate) fn is_between_hosts(plan: &Plan, done: usize) -> bool {
 pub(crate) fn offer_to_continue(findings: &mut [Finding], now: &Recording) {
     let mut steps = now.evidence.intent.iter().flat_map(|intent| &intent.steps);
     if steps.any(|step| step.op().moves_data()) {
-        let with_loss = HintPremise::HostLostInMove.say("if a host was lost after a move was interrupted: run `etcdplan recover -f FILE` with exactly the members, each on the host that has its data").asks(HintTask::ListMembers).asks(HintTask::Run(HintSubcommand::Recover.into()));
+        let with_loss = HintPremise::HostLostInMove
+            .say(
+                "if a host was lost after a move was interrupted: run `etcdplan recover -f FILE` \
+                 with exactly the members, each on the host that has its data",
+            )
+            .asks(HintTask::ListMembers)
+            .asks(HintTask::Run(HintSubcommand::Recover.into()));
         for finding in findings.iter_mut().filter(|it| it.is_any_of(Code::NO_QUORUM)) {
             finding.help.splice(0..0, [Hint::continue_the_move(), with_loss.clone()]);
         }

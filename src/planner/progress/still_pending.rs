@@ -78,8 +78,8 @@ pub(crate) fn still_pending(
     pending
 }
 
-/// Returns the clean-up of a corrupt member that `--replace` has removed. The CORRUPT alarm kept that apply from recording
-/// anything, but the alarm itself has the member's id.
+/// Returns the clean-up of a corrupt member that `--replace` has removed. The CORRUPT alarm kept that apply from
+/// recording anything, but the alarm itself has the member's id.
 pub(crate) fn behind_alarm(
     file: &Topology,
     now: &Recording,

@@ -1,4 +1,5 @@
-//! The hint that backs out of an unfinished change. `planner/way_back.rs` finds the way, and the planner checks it here.
+//! The hint that backs out of an unfinished change. `planner/way_back.rs` finds the way, and the planner checks it
+//! here.
 
 use super::UnfinishedWork;
 use crate::base::help::{Hint, HintSubcommand};

@@ -44,7 +44,10 @@ impl TopologyFileWriter {
             !shared.is_empty() || not_understood.is_some() || !recorded.shared.is_empty();
 
         if !offered.shared.is_empty() || offered.own.values().any(|own| !own.is_empty()) {
-            self.line("# To manage the hosts' settings here, uncomment them. The next apply records them, and restarts");
+            self.line(
+                "# To manage the hosts' settings here, uncomment them. The next apply records \
+                 them, and restarts",
+            );
             self.line("# no member that is seen to run with them.");
         }
 

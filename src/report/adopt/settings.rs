@@ -42,8 +42,8 @@ impl HostEnv {
 
     /// Returns the settings that an earlier apply recorded. A file without them would revert them.
     ///
-    /// Also returns the names of those that cannot be copied, such as a secret or an unknown value. Others can write the
-    /// record, so only etcd's and Go's variables are accepted.
+    /// Also returns the names of those that cannot be copied, such as a secret or an unknown value. Others can write
+    /// the record, so only etcd's and Go's variables are accepted.
     pub(super) fn recorded(
         record: &GivenSettings,
         live: &Observation,

@@ -66,8 +66,10 @@ fn latencies(timings: &[LatencyRow]) -> Markup {
     html! { section {
         h2 { "Latency" }
         p.legend {
-            "Each bar runs from the median to the 99th percentile: the upper one now, the lower one since the member's "
-            "start. With fewer than 100 samples, a dot shows the median. Red is a problem, and amber a note. The line is "
+            "Each bar runs from the median to the 99th percentile: the \
+    upper one now, the lower one since the member's "
+            "start. With fewer than 100 samples, a dot shows the \
+    median. Red is a problem, and amber a note. The line is "
             "the limit, and each tick is a factor of ten."
         }
         table.charted { @for group in timings.chunk_by(|one, next| one.kind == next.kind) { @if let [first, ..] = group {

@@ -290,9 +290,16 @@ pub(super) fn most_rewritten_keys(keys: &Keyspace, depth: Depth) -> Section {
 pub(super) fn summary(examination: &Examination) -> Vec<Text> {
     let window = examination.window_seconds.map(|seconds| format!("The window was {seconds} s."));
     let snapshot = examination.keyspace.as_ref().map(|keys| {
-        let compacted = keys.compacted_revision.map_or("never compacted".to_owned(), |at| format!("compacted to {at}"));
-        let (source, size, free) = (code(keys.source.as_str()), Size(keys.file_bytes), Size(keys.free_bytes));
-        format!("The keys are those of {source} at revision {}, {compacted}. The snapshot is {size}, of which {free} are free.", keys.revision)
+        let compacted = keys
+            .compacted_revision
+            .map_or("never compacted".to_owned(), |at| format!("compacted to {at}"));
+        let (source, size, free) =
+            (code(keys.source.as_str()), Size(keys.file_bytes), Size(keys.free_bytes));
+        format!(
+            "The keys are those of {source} at revision {}, {compacted}. The snapshot is {size}, \
+             of which {free} are free.",
+            keys.revision
+        )
     });
 
     let leases = examination.leases.map(|leases| {

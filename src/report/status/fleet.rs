@@ -25,8 +25,8 @@ pub(crate) struct FleetClusterStatus {
 }
 
 impl FleetClusterStatus {
-    /// Renders a table with one line for each cluster, and one of any hosts. Lines are not wrapped, so that `grep` prints
-    /// a whole cluster.
+    /// Renders a table with one line for each cluster, and one of any hosts. Lines are not wrapped, so that `grep`
+    /// prints a whole cluster.
     pub(crate) fn table(all: &[Self]) -> String {
         let mut columns = vec![Column::Text("cluster"), Column::Text("file")];
         columns.extend(["voters", "can lose", "etcd"].map(Column::Number));

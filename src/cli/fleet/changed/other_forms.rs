@@ -83,8 +83,9 @@ impl TopologyPaths {
         }
     }
 
-    /// Finds an entry that names no file here, but names a topology file without git's prefix or from another directory.
-    /// It is a deleted file instead if another entry shows that the list is relative to the working directory.
+    /// Finds an entry that names no file here, but names a topology file without git's prefix or from another
+    /// directory. It is a deleted file instead if another entry shows that the list is relative to the working
+    /// directory.
     pub(super) fn find_displaced<'e>(
         &self,
         entries: &[&'e Path],

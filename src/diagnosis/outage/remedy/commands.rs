@@ -103,7 +103,14 @@ impl RemedyPlanner<'_> {
                 && first.cause == FailureCause::MissingData
                 && group.iter().all(|(place, _)| self.is_moved(place)) =>
             {
-                finding.help.push(HintPremise::QuorumIsBack.say("the file moves that data from another host, so run this again once the quorum is back").asks(HintTask::Repeat));
+                finding.help.push(
+                    HintPremise::QuorumIsBack
+                        .say(
+                            "the file moves that data from another host, so run this again once \
+                             the quorum is back",
+                        )
+                        .asks(HintTask::Repeat),
+                );
             }
             _ => {
                 self.add_entries(finding, &mut later, group.iter().map(|(place, _)| *place));

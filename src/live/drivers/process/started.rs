@@ -40,8 +40,8 @@ impl ProcessDriver {
         self.store_originals(start, &local.file.without_restored(&start.managed))
     }
 
-    /// Whether the member's process has the settings of this restart. If so, saves their originals, because nothing else
-    /// shows them while the member is down.
+    /// Whether the member's process has the settings of this restart. If so, saves their originals, because nothing
+    /// else shows them while the member is down.
     pub(in crate::live::drivers) fn adopt_process(&self, restart: &Job) -> bool {
         let is_readable = running_settings(self.data_directory(restart).as_ref()).is_some();
         if !is_readable || self.check_started(restart).is_err() {

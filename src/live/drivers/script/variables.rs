@@ -84,8 +84,8 @@ pub(super) fn all(job: &Job, host: &ScriptInputs) -> ScriptVariables {
     all
 }
 
-/// Returns the assignment of `SETTINGS` for a script that a person runs. A withheld value comes from a variable that the
-/// person exports, and the script stops at this line without it.
+/// Returns the assignment of `SETTINGS` for a script that a person runs. A withheld value comes from a variable that
+/// the person exports, and the script stops at this line without it.
 pub(super) fn settings_by_hand(host: &ScriptInputs) -> String {
     let lines = host.settings.iter().map(|(name, value)| {
         if value != WITHHELD {

@@ -144,7 +144,8 @@ impl Dialer {
         Err(why)
     }
 
-    /// Like [`check_is_on`](Self::check_is_on), but also fails if the login takes much longer than those to other hosts.
+    /// Like [`check_is_on`](Self::check_is_on), but also fails if the login takes much longer than those to other
+    /// hosts.
     pub(super) async fn check_answers_soon(
         &self,
         login: &SshLogin,

@@ -44,7 +44,8 @@ const LOGIN_TIMEOUT: Duration = Duration::from_secs(60);
 /// of ssh's timeouts applies.
 const MASTER_TIMEOUT: Duration = Duration::from_secs(15);
 
-const CHECK_THE_KEY: &str = "set `StrictHostKeyChecking` to `accept-new` or `yes` for this host, with a `UserKnownHostsFile` that keeps its key";
+const CHECK_THE_KEY: &str = "set `StrictHostKeyChecking` to `accept-new` or `yes` for this host, \
+    with a `UserKnownHostsFile` that keeps its key";
 
 /// The hosts whose unchecked key the operator was warned of. A command may log in to a host more than once.
 static WARNED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());

@@ -352,8 +352,8 @@ impl<'a> ProbedHost<'a> {
     }
 }
 
-/// Takes the inventory of all hosts in parallel. An optional host gets only `GRACE` longer than the others, and only once:
-/// if it is off, waiting for ssh's timeout would delay its own replacement.
+/// Takes the inventory of all hosts in parallel. An optional host gets only `GRACE` longer than the others, and only
+/// once: if it is off, waiting for ssh's timeout would delay its own replacement.
 async fn read_all<'a>(
     ssh: &'a SshClient,
     targets: &BTreeMap<String, Vec<ProbeTarget>>,

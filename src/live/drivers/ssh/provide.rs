@@ -53,7 +53,8 @@ impl Machines {
         probe::read_installation(&self.ssh()?.client, query).await
     }
 
-    /// Fetches the release that a provision needs, and issues each certificate as a trial. Returns a refusal for each failure.
+    /// Fetches the release that a provision needs, and issues each certificate as a trial. Returns a refusal for each
+    /// failure.
     pub(crate) async fn fetch_supplies(&self, provision: &Provision) -> Vec<Finding> {
         let Ok(ssh) = self.ssh() else { return Vec::new() };
         let trial = |write: &TlsWrite| {

@@ -29,7 +29,8 @@ struct BackupUpload<'a> {
 }
 
 impl SshDriver {
-    /// Finds or uploads the programs and the backup that a restore needs on its host, and reports its progress to `say`.
+    /// Finds or uploads the programs and the backup that a restore needs on its host, and reports its progress to
+    /// `say`.
     pub(in crate::live::drivers) async fn prepare_restore(
         &self,
         job: &Job,

@@ -22,9 +22,16 @@ impl EtcdPrograms {
     /// Locates etcd and its restore tool. A program that is not given is searched for beside etcd and on `PATH`.
     pub(crate) async fn find(etcd: Option<&Path>, etcdutl: Option<&Path>) -> Result<Self, Finding> {
         let missing = |what: String| {
-            Code::TestRestoreNeedsEtcd.error(format!("a restore needs etcd's programs: {what}"))
-                .detail("the restore runs `etcd` and `etcdutl`; up to etcd 3.5, `etcdctl` can replace `etcdutl`")
-                .help("put them on `PATH`, or give the path of an etcd binary that has the other programs in its directory: `--etcd PROGRAM`")
+            Code::TestRestoreNeedsEtcd
+                .error(format!("a restore needs etcd's programs: {what}"))
+                .detail(
+                    "the restore runs `etcd` and `etcdutl`; up to etcd 3.5, `etcdctl` can replace \
+                     `etcdutl`",
+                )
+                .help(
+                    "put them on `PATH`, or give the path of an etcd binary that has the other \
+                     programs in its directory: `--etcd PROGRAM`",
+                )
         };
 
         let named = etcd.unwrap_or(Path::new("etcd"));

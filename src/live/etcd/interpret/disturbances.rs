@@ -76,7 +76,8 @@ impl ClusterView<'_> {
         let is_leaderless = observation.voters().any(|voter| voter.health == Health::Leaderless);
         let is_led =
             observation.leader.is_some() && (observation.standing().has_quorum() || !is_leaderless);
-        // Without a backlog, the reads may have failed because an election began after the members had named their leader.
+        // Without a backlog, the reads may have failed because an election began after the members had named their
+        // leader.
         let is_overloaded = observation.overload().is_some()
             && observation.voters().any(|voter| voter.is_too_slow() && self.backlog(voter.id) > 0);
 

@@ -100,7 +100,8 @@ pub(super) fn no_members(answers: &ClusterAnswers) -> Vec<Finding> {
         finding.code = Code::MayHaveQuorum.as_str().into();
     } else if is_silent && !is_stalled {
         finding = finding.detail(
-            "quorum may be lost: an etcd that starts without quorum does not answer, which looks the same as a firewall",
+            "quorum may be lost: an etcd that starts without quorum does not answer, which looks \
+             the same as a firewall",
         );
     }
 

@@ -13,17 +13,19 @@ impl Tls {
     pub(in crate::live::etcd) fn explain(&self, endpoint: &Url, error: &rustls::Error) -> Finding {
         match error {
             rustls::Error::InvalidCertificate(reason) => untrusted(endpoint, reason),
-            rustls::Error::AlertReceived(Alert::InternalError) => {
-                Code::NoServerCertificate.error(format!("`{endpoint}` shows no certificate"))
-                    .detail("TLS alert: InternalError; etcd sends this alert when it cannot load its certificate or key")
-                    .help("check that its certificate and key are readable, and belong together")
-            }
+            rustls::Error::AlertReceived(Alert::InternalError) => Code::NoServerCertificate
+                .error(format!("`{endpoint}` shows no certificate"))
+                .detail(
+                    "TLS alert: InternalError; etcd sends this alert when it cannot load its \
+                     certificate or key",
+                )
+                .help("check that its certificate and key are readable, and belong together"),
             rustls::Error::AlertReceived(
                 alert @ (Alert::HandshakeFailure | Alert::ProtocolVersion),
-            ) => Code::TlsHandshakeFailed.error(format!("`{endpoint}` has no TLS settings in common with etcdplan"),
-            )
-            .detail(format!("TLS alert: {alert:?}"))
-            .help("allow a suite with ECDHE and GCM or ChaCha20 in its --cipher-suites"),
+            ) => Code::TlsHandshakeFailed
+                .error(format!("`{endpoint}` has no TLS settings in common with etcdplan"))
+                .detail(format!("TLS alert: {alert:?}"))
+                .help("allow a suite with ECDHE and GCM or ChaCha20 in its --cipher-suites"),
             rustls::Error::AlertReceived(alert) => {
                 self.not_accepted(endpoint).detail(format!("TLS alert: {alert:?}"))
             }
@@ -39,8 +41,12 @@ impl Tls {
         let problem =
             format!("`{endpoint}` closes the connection once it has seen your client certificate");
         let own = self.own.first();
-        Code::ClientCertificateRequired.error(problem)
-            .detail("etcd does this if the certificate is revoked, or if it cannot read its --client-crl-file; its log says which")
+        Code::ClientCertificateRequired
+            .error(problem)
+            .detail(
+                "etcd does this if the certificate is revoked, or if it cannot read its \
+                 --client-crl-file; its log says which",
+            )
             .details(own.map(|own| format!("the certificate is for `{}`", own.subject.name)))
             .help("use a client certificate that is not revoked: `--cert` and `--key`")
     }

@@ -13,7 +13,8 @@ const MOST_SECONDS: u64 = 31 * 24 * 60 * 60;
 const MOST_REVISIONS: u64 = 100_000_000;
 const FEWEST_REVISIONS: u64 = 100;
 
-const MATCH_THE_MODE: &str = "use `ETCD_AUTO_COMPACTION_MODE: periodic` with a duration such as `1h`, or `revision` with a count such as `10000`";
+const MATCH_THE_MODE: &str = "use `ETCD_AUTO_COMPACTION_MODE: periodic` with a duration such as \
+    `1h`, or `revision` with a count such as `10000`";
 
 /// How much history auto-compaction keeps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -75,8 +75,8 @@ fn streams(settings: &MemberSettings) -> Option<SettingProblem> {
     Some(SettingProblem::new(Risky, problem, "allow at least 100 streams"))
 }
 
-/// Checks for a quota so small that its unit is probably wrong. `plan/step_safety/quota.rs` compares the quota with the actual
-/// database.
+/// Checks for a quota so small that its unit is probably wrong. `plan/step_safety/quota.rs` compares the quota with the
+/// actual database.
 fn quota(settings: &MemberSettings) -> Option<SettingProblem> {
     const NAME: &str = "ETCD_QUOTA_BACKEND_BYTES";
 

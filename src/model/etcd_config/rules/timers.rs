@@ -8,7 +8,8 @@ use crate::model::etcd_config::{SettingName, flag_types};
 const HEARTBEAT: &str = "ETCD_HEARTBEAT_INTERVAL";
 const ELECTION: &str = "ETCD_ELECTION_TIMEOUT";
 
-const USE_MILLISECONDS: &str = "give `ETCD_HEARTBEAT_INTERVAL` and `ETCD_ELECTION_TIMEOUT` in milliseconds; the defaults are 100 and 1000";
+const USE_MILLISECONDS: &str = "give `ETCD_HEARTBEAT_INTERVAL` and `ETCD_ELECTION_TIMEOUT` in \
+    milliseconds; the defaults are 100 and 1000";
 
 pub(super) fn problems(settings: &MemberSettings) -> Vec<SettingProblem> {
     let durations = settings.values.keys().filter_map(|key| tiny_duration(settings, key));

@@ -1,7 +1,7 @@
 //! Finds the peers with which a running member cannot complete a TLS handshake, according to its log.
 //!
-//! Only the member's own health checks of its peers count. They name the peer, and fail whichever side rejects the other.
-//! A rejected connection names no member, so it may be that of any client, or one of our own probes.
+//! Only the member's own health checks of its peers count. They name the peer, and fail whichever side rejects the
+//! other. A rejected connection names no member, so it may be that of any client, or one of our own probes.
 
 use std::collections::BTreeMap;
 
@@ -60,7 +60,8 @@ mod tests {
         FailedHandshakes::read(&[line.to_owned()], time.abs() + age, "Z")
     }
 
-    /// etcd 3.4.23, 3.5.30 and 3.6.16, each with a wrong CA file, a certificate of another CA, and a wrong allowed name.
+    /// etcd 3.4.23, 3.5.30 and 3.6.16, each with a wrong CA file, a certificate of another CA, and a wrong allowed
+    /// name.
     #[test]
     fn each_version_names_the_peer_until_the_failure_ends() {
         let errors = ["unknown authority", "remote error: tls: ", "authentication failed"];

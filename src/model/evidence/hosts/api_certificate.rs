@@ -32,8 +32,15 @@ impl MemberSites {
             let help = match facts.certificate_at(path) {
                 Some(_) if is_of_kubeadm => StockHint::RenewOnHost.into(),
                 // `kubeadm certs renew` skips a missing certificate, and this phase keeps what it finds.
-                None if is_of_kubeadm => format!("on `{host}`, move what is left of that certificate and its key away, and issue both: `sudo kubeadm init phase certs apiserver-etcd-client`").into(),
-                _ => "put a new client certificate from etcd's CA there, and restart the API server".into(),
+                None if is_of_kubeadm => format!(
+                    "on `{host}`, move what is left of that certificate and its key away, and \
+                     issue both: `sudo kubeadm init phase certs apiserver-etcd-client`"
+                )
+                .into(),
+                _ => {
+                    "put a new client certificate from etcd's CA there, and restart the API server"
+                        .into()
+                }
             };
             finding.help.extend((!finding.help.contains(&help)).then_some(help));
         }

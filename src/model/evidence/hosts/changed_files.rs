@@ -103,8 +103,8 @@ impl HostFacts {
         keys.filter_map(|key| self.file_in_use(key)).collect()
     }
 
-    /// Notes what the process has loaded from each CA file that has changed since. `previous` returns the PEM that a file had
-    /// before etcdplan replaced it.
+    /// Notes what the process has loaded from each CA file that has changed since. `previous` returns the PEM that a
+    /// file had before etcdplan replaced it.
     pub(crate) fn add_loaded_cas<'p>(&mut self, previous: impl Fn(&str) -> &'p String) {
         let unloaded = self.unloaded_files().into_iter().filter(|file| file.is_ca);
         let loaded = unloaded.filter_map(|file| {
@@ -126,8 +126,8 @@ impl HostFacts {
             .then(|| UntrustedAuthority { path, name: oldest.subject.name.clone() })
     }
 
-    /// Returns the CA in a changed file that has signed a `rejected` client certificate, if nothing else can explain the
-    /// rejection.
+    /// Returns the CA in a changed file that has signed a `rejected` client certificate, if nothing else can explain
+    /// the rejection.
     pub(crate) fn untrusted_client_authority(
         &self,
         rejected: &RejectedClient,

@@ -1,7 +1,7 @@
 //! Whether a firewall keeps clients from a member's new client URLs, judged by the connections between the hosts.
 //!
-//! etcdplan's own tunnel ends on the member's host, so it bypasses firewalls. A firewall that blocks the client ports of
-//! all members counts as intentional.
+//! etcdplan's own tunnel ends on the member's host, so it bypasses firewalls. A firewall that blocks the client ports
+//! of all members counts as intentional.
 
 use crate::base::finding::{Code, Finding};
 use crate::base::url::Url;

@@ -13,7 +13,8 @@ use crate::model::topology::MemberSpec;
 /// The differences between one member's settings in the topology file, on its host, and in its process.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct MemberDrift {
-    /// How each setting differs between the topology file and the host. A restart with the file's settings resolves that.
+    /// How each setting differs between the topology file and the host. A restart with the file's settings resolves
+    /// that.
     pub from_file: BTreeMap<SettingName, SettingDrift>,
     /// Differences between the stored settings and the running process, in settings that the topology file does
     /// not set.

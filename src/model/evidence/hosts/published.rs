@@ -7,7 +7,8 @@ use crate::model::evidence::secret_values::OTHER;
 use crate::model::topology::Topology;
 
 impl Evidence {
-    /// Hides the values of the hosts' variables that neither etcd nor the file knows. No name shows whether they are secret.
+    /// Hides the values of the hosts' variables that neither etcd nor the file knows. No name shows whether they are
+    /// secret.
     pub(crate) fn hide_foreign_settings(&mut self, file: &Topology) {
         for site in self.hosts.iter_mut().flat_map(|hosts| &mut hosts.0) {
             let entry = site.entry.as_ref().and_then(|name| file.member(name));

@@ -126,8 +126,8 @@ pub(crate) struct ConnectedClient {
 pub enum ProbeScope {
     /// Every host, also for a restore and a reboot.
     Whole,
-    /// The hosts of these members, and those on which the next start would differ from the running process. On any other
-    /// host, that process shows that the program and its settings work.
+    /// The hosts of these members, and those on which the next start would differ from the running process. On any
+    /// other host, that process shows that the program and its settings work.
     Changes(BTreeSet<Name>),
 }
 
@@ -148,7 +148,8 @@ impl RejectedSettings {
         // secrets and the member's identity. No rule of etcd ties a setting that is left out to one that is tried.
         const LEFT_OUT: &str = "_LOG _DEBUG _FILE _DIR _TOKEN _DISCOVERY _PROXY _CLUSTER _PEER_URLS _CLIENT_URLS \
              ETCD_NAME ETCD_VERSION";
-        // The keys of a configuration file are tried as variables, except those that etcd checks more strictly that way.
+        // The keys of a configuration file are tried as variables, except those that etcd checks more strictly that
+        // way.
         const STRICTER_AS_VARIABLE: [&str; 2] =
             ["ETCD_V2_DEPRECATION", "ETCD_EXPERIMENTAL_SNAPSHOT_CATCHUP_ENTRIES"];
 

@@ -164,9 +164,15 @@ impl HostFacts {
         let needed = self.readiness.helper_architecture.as_deref()?;
         (OS != "linux" || ARCH != needed).then(|| {
             let message = format!("this etcdplan cannot run on `{host}`, which a recovery needs");
-            Code::HostCannotRunEtcdplan.warning(message)
-                .detail(format!("it was built for {OS} on {ARCH}, and the host runs linux on {needed}"))
-                .help("get a build for that host before an outage, and name it in `ETCDPLAN_HOST_PROGRAM` or with `--host-program FILE`")
+            Code::HostCannotRunEtcdplan
+                .warning(message)
+                .detail(format!(
+                    "it was built for {OS} on {ARCH}, and the host runs linux on {needed}"
+                ))
+                .help(
+                    "get a build for that host before an outage, and name it in \
+                     `ETCDPLAN_HOST_PROGRAM` or with `--host-program FILE`",
+                )
         })
     }
 }

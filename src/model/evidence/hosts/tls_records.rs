@@ -1,5 +1,5 @@
-//! What applies have taken from the topology file for each TLS file. It is kept on the hosts, so that it can be read without
-//! a quorum, and from any machine.
+//! What applies have taken from the topology file for each TLS file. It is kept on the hosts, so that it can be read
+//! without a quorum, and from any machine.
 
 use std::collections::BTreeSet;
 

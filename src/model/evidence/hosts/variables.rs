@@ -1,7 +1,7 @@
 //! An entry's `host.env`, with `${name}` and `${address}` expanded.
 //!
-//! etcd listens only on IP addresses, and `host.address` is often a name. So in a listen URL, `${address}` is an IP address
-//! from the entry, or else one from its host, or else `0.0.0.0`.
+//! etcd listens only on IP addresses, and `host.address` is often a name. So in a listen URL, `${address}` is an IP
+//! address from the entry, or else one from its host, or else `0.0.0.0`.
 
 use crate::base::url::{Url, Urls};
 use crate::model::etcd_config::{SettingName, SettingValues};

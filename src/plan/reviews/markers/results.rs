@@ -4,10 +4,10 @@
 //! <!-- etcdplan:result files=DIGEST state=STATE run=RUN stopped=RUN,RUN applied=1,2 unchanged=3 used=4 stop=COMMIT -->
 //! ```
 //!
-//! The clusters in `applied` and `unchanged` are done, and those in `used` have only had their change. `stop` may also be
-//! `none` or `undated`. A re-run of a run in `stopped` resumes the rollout. The optional `held=RUN,RUN` lists the runs
-//! that stopped because the change was reverted in an earlier cluster. No other re-run releases such a change.
-//! The optional `ended=1:TIME,2:TIME` says when the job last finished with each cluster, in seconds since 1970.
+//! The clusters in `applied` and `unchanged` are done, and those in `used` have only had their change. `stop` may also
+//! be `none` or `undated`. A re-run of a run in `stopped` resumes the rollout. The optional `held=RUN,RUN` lists the
+//! runs that stopped because the change was reverted in an earlier cluster. No other re-run releases such a change. The
+//! optional `ended=1:TIME,2:TIME` says when the job last finished with each cluster, in seconds since 1970.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -158,7 +158,8 @@ impl PullRequestComment {
         };
         let down = earlier.and_then(|earlier| word(&earlier.marker, "down"));
         let marker = format!(
-            "{RESULT}files={job} state={state} run={run} {}stopped={} applied={} unchanged={} used={} stop={stop} {}{}-->",
+            "{RESULT}files={job} state={state} run={run} {}stopped={} applied={} unchanged={} \
+             used={} stop={stop} {}{}-->",
             down.map_or_default(|down| format!("down={down} ")),
             joined(&stopped),
             joined(&applied),

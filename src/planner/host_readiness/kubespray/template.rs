@@ -135,7 +135,8 @@ struct HostVariables {
 }
 
 impl HostVariables {
-    /// Assigns these settings to their variables. An absent one gets an empty value, or kubespray would add its default.
+    /// Assigns these settings to their variables. An absent one gets an empty value, or kubespray would add its
+    /// default.
     fn take(&mut self, table: &[(&str, &'static str)]) {
         for (setting, variable) in table {
             self.own.insert(variable, self.remaining.remove(*setting).unwrap_or_default().into());

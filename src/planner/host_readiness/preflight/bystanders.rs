@@ -63,7 +63,8 @@ impl PreflightChecker<'_> {
         findings
     }
 
-    /// Finds the settings that etcd ignores on the hosts which the plan leaves alone. They are stored, so they are not drift.
+    /// Finds the settings that etcd ignores on the hosts which the plan leaves alone. They are stored, so they are not
+    /// drift.
     pub(super) fn ignored_settings(&self) -> ProblemsByMember {
         let mut ignored = ProblemsByMember::default();
         for live in &self.plan.base.members {

@@ -12,7 +12,9 @@ use crate::planner::host_readiness::preflight::PreflightChecker;
 
 /// The shell command that prints a `kubeadm join` for a control-plane host. If the certificate upload fails, it prints
 /// no join command, rather than a worker's.
-const PRINT_JOIN: &str = "sudo sh -c 'key=$(kubeadm certs certificate-key) && kubeadm init phase upload-certs --upload-certs --certificate-key $key && kubeadm token create --print-join-command --certificate-key $key'";
+const PRINT_JOIN: &str = "sudo sh -c 'key=$(kubeadm certs certificate-key) && kubeadm init phase \
+    upload-certs --upload-certs --certificate-key $key && kubeadm token create \
+    --print-join-command --certificate-key $key'";
 
 impl PreflightChecker<'_> {
     pub(super) fn effects_on_api_servers(&self) -> Vec<Finding> {
@@ -133,8 +135,14 @@ impl PreflightChecker<'_> {
         }
         Some(
             finding
-                .help(format!("if `kubeadm join` has added {member} and you want to keep it, add it to the file"))
-                .help("if you are removing the host, take it out of the load balancer first; afterwards, delete its Node and run `kubeadm reset` there"),
+                .help(format!(
+                    "if `kubeadm join` has added {member} and you want to keep it, add it to the \
+                     file"
+                ))
+                .help(
+                    "if you are removing the host, take it out of the load balancer first; \
+                     afterwards, delete its Node and run `kubeadm reset` there",
+                ),
         )
     }
 

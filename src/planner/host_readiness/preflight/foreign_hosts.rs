@@ -10,8 +10,8 @@ use crate::model::evidence::hosts::MemberSites;
 use crate::plan::Plan;
 use crate::plan::purpose::PlanPurpose;
 
-/// Refuses the hosts of those `members` that get files without a step, if another member's etcd runs there. The repair of
-/// a member does not wait for that.
+/// Refuses the hosts of those `members` that get files without a step, if another member's etcd runs there. The repair
+/// of a member does not wait for that.
 pub(in crate::planner::host_readiness) fn refusals<'a>(
     plan: &Plan,
     hosts: &MemberSites,

@@ -123,15 +123,22 @@ impl PreflightChecker<'_> {
     }
 
     fn of_kubeadm(&self, written: &[MemberChanges]) -> Finding {
-        let mut finding = Code::KubeadmMayUndoChange.warning("the next `kubeadm upgrade` may undo this change")
-            .detail("kubeadm rewrites the manifests from the ClusterConfiguration: `kubectl -n kube-system edit cm kubeadm-config`");
+        let mut finding = Code::KubeadmMayUndoChange
+            .warning("the next `kubeadm upgrade` may undo this change")
+            .detail(
+                "kubeadm rewrites the manifests from the ClusterConfiguration: `kubectl -n \
+                 kube-system edit cm kubeadm-config`",
+            );
 
         let mut changes = written.iter().flat_map(|member| &member.changes);
         let image =
             changes.find(|change| change.key == SettingName::IMAGE && change.from.is_some());
         if let Some((_, tag)) = image.and_then(|change| change.to.as_ref()?.rsplit_once(':')) {
             finding = finding
-                .detail("it replaces an etcd that is older than its own; it skips a newer one, and then renews none of etcd's certificates")
+                .detail(
+                    "it replaces an etcd that is older than its own; it skips a newer one, and \
+                     then renews none of etcd's certificates",
+                )
                 .help(format!("set `etcd.local.imageTag` to `{tag}`"));
         }
 

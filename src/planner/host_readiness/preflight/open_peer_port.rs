@@ -26,7 +26,8 @@ pub(crate) fn check(start: &StartContext<'_>) -> Option<Finding> {
         format!("the peer port of {} would accept every application's certificate", entry.name);
     if settings.can_restrict_names() {
         let help = format!(
-            "let the hook add the DNS name `{MEMBER_MARKER}` to peer certificates, and set `{ALLOWED_HOSTNAME}` to it in `host.env`"
+            "let the hook add the DNS name `{MEMBER_MARKER}` to peer certificates, and set \
+             `{ALLOWED_HOSTNAME}` to it in `host.env`"
         );
         let warning = Code::PeerPortAcceptsOthers.warning(message);
         return Some(warning.detail("the `prepare` hook issues the certificates").help(help));

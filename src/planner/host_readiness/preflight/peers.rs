@@ -30,8 +30,8 @@ impl PreflightChecker<'_> {
         sites.filter_map(|site| Some(&site.facts().ok()?.readiness)).collect()
     }
 
-    /// Returns the other members that run now and will still be members when this job starts. Those that an earlier step
-    /// restarts have their new settings.
+    /// Returns the other members that run now and will still be members when this job starts. Those that an earlier
+    /// step restarts have their new settings.
     pub(super) fn peers_at(&self, job: &Job) -> Vec<PeerWithSettings<'_>> {
         let is_change = self.plan.purpose() == PlanPurpose::Change;
         let running =

@@ -76,9 +76,13 @@ impl PreflightChecker<'_> {
         });
         let behind = behind.collect::<Vec<_>>().join("`, `");
         (!behind.is_empty() && !facts.boot.runs_etcdplan).then(|| {
-            Code::RebootsJumpHost.warning(format!("`{host}` is the jump host for `{behind}`"))
+            Code::RebootsJumpHost
+                .warning(format!("`{host}` is the jump host for `{behind}`"))
                 .detail("ssh cannot reach those hosts until it has rebooted")
-.details(self.plan.requires().ssh_access.tunnels.then_some("the lock will probably expire meanwhile, and `apply` will stop; run the same command again to continue"))
+                .details(self.plan.requires().ssh_access.tunnels.then_some(
+                    "the lock will probably expire meanwhile, and `apply` will stop; run the same \
+                     command again to continue",
+                ))
         })
     }
 }

@@ -11,7 +11,8 @@ use crate::plan::job::Job;
 use crate::plan::start_settings::{data_dir, names_a_file, wal_dir};
 use crate::planner::host_readiness::start_obstacles::{StartContext, StartTrigger};
 
-const ELSEWHERE_HELP: &str = "set etcd up in another way on a spare host, and replace this member with that host in the file";
+const ELSEWHERE_HELP: &str = "set etcd up in another way on a spare host, and replace this member \
+    with that host in the file";
 pub(super) const EXEC_HELP: &str = "start etcd with your own programs: `driver: { kind: exec }`";
 
 /// Refuses a container setup in which etcdplan cannot start the member at all, so that no other check makes sense.

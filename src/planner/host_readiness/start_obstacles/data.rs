@@ -211,11 +211,16 @@ fn deleted_database(start: &StartContext<'_>) -> Finding {
     let peer = healthy.find(|it| job.live.iter().all(|own| own.id != it.id));
     let source = peer.map_or_default(|peer| format!(" --trust {}", HintMembers::named([peer])));
     start
-            .refusal(format!("the database of {member} was deleted from `{path}`"))
-            .detail("it still serves from the open file, which is lost when its process ends")
-            .details(peer.is_none().then_some("if the backup fails, copy that file from `/proc/PID/fd`"))
-        .help(format!("do not stop or restart it, and save a backup first: `etcdplan backup -f FILE --out backups{source}`"))
-            .help(Hint::new("replace it").run(HintFlag::replace(member)).next())
+        .refusal(format!("the database of {member} was deleted from `{path}`"))
+        .detail("it still serves from the open file, which is lost when its process ends")
+        .details(
+            peer.is_none().then_some("if the backup fails, copy that file from `/proc/PID/fd`"),
+        )
+        .help(format!(
+            "do not stop or restart it, and save a backup first: `etcdplan backup -f FILE --out \
+             backups{source}`"
+        ))
+        .help(Hint::new("replace it").run(HintFlag::replace(member)).next())
 }
 
 /// Checks the owner and permissions of the data, and warns if a new member's directory does not exist yet.

@@ -266,9 +266,9 @@ fn is_on_all_addresses(listener: &ListeningSocket) -> bool {
     ["*", "0.0.0.0", "::"].contains(&canonical_host(&listener.address).as_str())
 }
 
-/// The first peer connection that fails, and whether it leads to this host. A refused connection is expected where no member runs yet.
-/// Dead members need not be reachable. For a restart only healthy members must be, because the restart may be
-/// what reconnects an isolated member.
+/// The first peer connection that fails, and whether it leads to this host. A refused connection is expected where no
+/// member runs yet. Dead members need not be reachable. For a restart only healthy members must be, because the restart
+/// may be what reconnects an isolated member.
 fn failed_connection<'a>(
     start: &StartContext<'a>,
 ) -> Option<(&'a String, &'a PeerReachability, bool)> {
@@ -285,8 +285,9 @@ fn failed_connection<'a>(
     let runs = |to: &str| is_listed(to) && needed().any(|member| is_at(&member.peer_urls, to));
     let is_own = |to: &str| start.job.entry.iter().any(|entry| is_at(&entry.peer_urls, to));
 
-    // An unhealthy member may start although a peer refuses it, as long as another accepts it. That peer probably listens
-    // on the wrong port, and can be restarted only once this member is back. If all peers refuse, suspect a firewall.
+    // An unhealthy member may start although a peer refuses it, as long as another accepts it. That peer probably
+    // listens on the wrong port, and can be restarted only once this member is back. If all peers refuse, suspect a
+    // firewall.
     let reach = &start.facts.readiness.reach;
     let is_repair = start.occasion == StartTrigger::AsPlanned
         && !start.job.is_new()

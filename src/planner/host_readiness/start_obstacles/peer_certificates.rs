@@ -86,7 +86,10 @@ pub(crate) fn peers_accept(
     (!faults.is_empty()).then(|| {
         let own = start.job.is_new().then(|| FIT_THE_PEERS.into());
         let refusal = Finding { help: own.into_iter().collect(), ..refusal };
-        refusal.help("first apply a separate plan that gives every member a valid certificate and a CA file with all CAs")
+        refusal.help(
+            "first apply a separate plan that gives every member a valid certificate and a CA file \
+             with all CAs",
+        )
     })
 }
 

@@ -98,7 +98,8 @@ pub(crate) fn would_not_join(start: &StartContext<'_>, now: &HostFacts) -> Optio
         "{} could not join again, because its etcd is set up to start a new cluster",
         start.job.member
     );
-    let help = "give it `ETCD_INITIAL_CLUSTER_STATE=existing` and the current `ETCD_INITIAL_CLUSTER`, and restart it first";
+    let help = "give it `ETCD_INITIAL_CLUSTER_STATE=existing` and the current \
+        `ETCD_INITIAL_CLUSTER`, and restart it first";
     Some(start.refusal(problem).help(help))
 }
 

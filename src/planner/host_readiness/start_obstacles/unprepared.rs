@@ -1,7 +1,7 @@
 //! What the host of a new member still lacks: etcd, its user, its supervisor, or valid certificates.
 //!
-//! The file's `install` and `tls` sections or its `prepare` hook can provide these. The rest is refused together, so that
-//! the operator sets the host up in one go. Every other obstacle refuses the plan either way.
+//! The file's `install` and `tls` sections or its `prepare` hook can provide these. The rest is refused together, so
+//! that the operator sets the host up in one go. Every other obstacle refuses the plan either way.
 
 use crate::base::finding::{Code, Finding, Severity};
 use crate::base::help::HintTask;
@@ -19,9 +19,11 @@ use crate::planner::host_readiness::start_obstacles::{
     StartObstacle, obstacles, peers_accept, program, supervisor,
 };
 
-const USE_THE_SECTIONS: &str = "or let `apply` set the host up, with `install` and `tls` in the file: see `etcdplan explain E0512`";
+const USE_THE_SECTIONS: &str = "or let `apply` set the host up, with `install` and `tls` in the \
+    file: see `etcdplan explain E0512`";
 
-const USE_THE_HOOK: &str = "or let `apply` set the host up, with a `prepare` hook in the file: see `etcdplan explain E0512`";
+const USE_THE_HOOK: &str = "or let `apply` set the host up, with a `prepare` hook in the file: see \
+    `etcdplan explain E0512`";
 
 /// The checks for the right etcd, its user and its supervisor.
 const SOFTWARE: &[StartCheck] = &[

@@ -225,7 +225,8 @@ fn the_way_out_names_every_edit_that_the_smaller_file_needs() {
     bed.topology.policy.min_can_lose = crate::model::topology::MinCanLose::Floor(1);
     bed.delete_unit(3);
     let told = bed.recovery(&[]);
-    let edit = "take the entry of m3 out of `members`, and set `policy.allowEvenVoters: true`, and set `policy.minCanLose: auto`";
+    let edit = "take the entry of m3 out of `members`, and set `policy.allowEvenVoters: true`, and \
+        set `policy.minCanLose: auto`";
     assert!(told.contains(edit) && told.contains("recover -f FILE --lost m3`"), "{told}");
 }
 

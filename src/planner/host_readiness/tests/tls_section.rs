@@ -25,7 +25,8 @@ pub(super) fn root(name: &str) -> Issued {
 }
 
 impl Bed {
-    /// m1 to m3 have certificates from the first CA of `chain`, and trust only that one. The file names the whole chain.
+    /// m1 to m3 have certificates from the first CA of `chain`, and trust only that one. The file names the whole
+    /// chain.
     pub(super) fn with_tls(wanted: &str, chain: &[&Issued]) -> Self {
         let mut bed = Self::new(wanted).with_listeners();
         for host in 1..=4 {

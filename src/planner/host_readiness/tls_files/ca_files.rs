@@ -23,8 +23,8 @@ pub(super) struct CaFile<'m> {
 }
 
 impl<'m> CaFile<'m> {
-    /// The peers' file comes first. After an interruption between the two, a CA that only the client port has would look
-    /// like one that must stay away from the peer port.
+    /// The peers' file comes first. After an interruption between the two, a CA that only the client port has would
+    /// look like one that must stay away from the peer port.
     pub(super) fn all_of(member: &'m MemberTls<'m>) -> Vec<Self> {
         let mut paths = BTreeMap::<String, BTreeSet<TlsSide>>::new();
         for side in TlsSide::BOTH {
@@ -107,8 +107,8 @@ impl ClusterTls<'_> {
         CaFile::all_of(member).into_iter().filter_map(write).collect()
     }
 
-    /// Returns the CA files of a new member, given the `writes` for the existing ones. Without a peer, it keeps the CAs on
-    /// its host, unless it `begins_a_cluster`.
+    /// Returns the CA files of a new member, given the `writes` for the existing ones. Without a peer, it keeps the CAs
+    /// on its host, unless it `begins_a_cluster`.
     pub(super) fn ca_writes_for_new(
         &self,
         member: &MemberTls<'_>,
@@ -131,8 +131,8 @@ impl ClusterTls<'_> {
         CaFile::all_of(member).into_iter().filter_map(write).collect()
     }
 
-    /// Returns the CAs that the topology file asks to trust on one side. A cluster may have its servers signed by a CA whose
-    /// clients it does not accept, and that must stay so.
+    /// Returns the CAs that the topology file asks to trust on one side. A cluster may have its servers signed by a CA
+    /// whose clients it does not accept, and that must stay so.
     pub(super) fn wanted(&self, side: TlsSide) -> Vec<&Certificate> {
         let authorities = self.authorities.of(side);
         let only_serves_it = |member: &MemberTls<'_>| {

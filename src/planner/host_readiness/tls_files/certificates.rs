@@ -140,8 +140,8 @@ impl ClusterTls<'_> {
         WantedNames { needed, dropped }
     }
 
-    /// Whether a member demands the marker of its peers, now or after its next start, and this certificate has no other name
-    /// that would do.
+    /// Whether a member demands the marker of its peers, now or after its next start, and this certificate has no other
+    /// name that would do.
     fn needs_marker(&self, member: &MemberTls<'_>, file: &CertificateFile) -> bool {
         let old = member.facts.certificate_at(&file.path);
         let demands = |peer: &MemberTls<'_>| {
@@ -164,8 +164,8 @@ impl ClusterTls<'_> {
         all.collect()
     }
 
-    /// Returns the names that all peers share, such as a load balancer's. With some installers, one certificate also lists
-    /// every member.
+    /// Returns the names that all peers share, such as a load balancer's. With some installers, one certificate also
+    /// lists every member.
     fn shared_names(&self, peers: &[&Certificate]) -> Vec<String> {
         let is_of_member = |name: &str| {
             self.peers().chain(&self.replaced).any(|MemberTls { entry, facts, .. }| {
@@ -189,8 +189,8 @@ impl ClusterTls<'_> {
     }
 }
 
-/// Returns the intermediates that an `old` certificate is sent with, above those in the topology file. Clients that trust only
-/// the root need them.
+/// Returns the intermediates that an `old` certificate is sent with, above those in the topology file. Clients that
+/// trust only the root need them.
 fn further_chain(issuer: &Certificate, old: Option<&Certificate>) -> Vec<String> {
     let sent = old.into_iter().flat_map(|old| &old.following);
     let others = sent.filter(|ca| issuer.all().all(|own| !own.is_same_ca(ca)));
@@ -219,8 +219,8 @@ fn usual_names(member: &MemberTls<'_>, file: &CertificateFile) -> Vec<String> {
     names
 }
 
-/// Chooses the subject of a first certificate: the one that all peers share, else one that they allow, else the member's
-/// name.
+/// Chooses the subject of a first certificate: the one that all peers share, else one that they allow, else the
+/// member's name.
 fn new_subject(
     member: &MemberTls<'_>,
     file: &CertificateFile,

@@ -94,8 +94,8 @@ pub(super) fn restarts(
     (names, findings)
 }
 
-/// Refuses a file that has dropped members with the expired CA, if the others are too few to remove them. Only the file's
-/// members get its CA.
+/// Refuses a file that has dropped members with the expired CA, if the others are too few to remove them. Only the
+/// file's members get its CA.
 fn needs_leaving_members(cluster: &ClusterTls<'_>) -> Option<Finding> {
     let stuck = cluster.leaving.iter().filter(|member| member.has_expired_ca());
     let stuck = stuck.filter_map(|member| cluster.live_member(member));

@@ -75,7 +75,8 @@ fn two_issuers(cluster: &ClusterTls<'_>, writes: &[TlsWrite]) -> Option<Finding>
     let message = format!(
         "{member} has one certificate for clients and peers, but `tls.peer` names a second CA"
     );
-    let help = "delete `tls.peer`, or give the peers their own `ETCD_PEER_CERT_FILE` and `ETCD_PEER_KEY_FILE` in `host.env`";
+    let help = "delete `tls.peer`, or give the peers their own `ETCD_PEER_CERT_FILE` and \
+        `ETCD_PEER_KEY_FILE` in `host.env`";
     (!clients.is_same_ca(peers)).then(|| Code::CannotIssue.refusal(message).help(help))
 }
 
@@ -116,8 +117,8 @@ impl IssuerRules<'_> {
         Some(if is_stuck { refusal.help(apply.unchecked()) } else { refusal })
     }
 
-    /// A CA that was created on a machine whose clock is ahead has not begun on the hosts. One slow clock does not stop a CA
-    /// that is in use already, because its host loses nothing more.
+    /// A CA that was created on a machine whose clock is ahead has not begun on the hosts. One slow clock does not stop
+    /// a CA that is in use already, because its host loses nothing more.
     fn not_yet_valid(&self) -> Option<Finding> {
         let (Certificate { subject, begins, .. }, clocks) = (self.ca, self.cluster.clocks?);
         let is_in_use = self.cluster.peers().any(|member| {

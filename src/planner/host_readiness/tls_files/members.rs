@@ -136,7 +136,8 @@ impl<'a> ClusterTls<'a> {
         Self { leaving: all.iter().filter_map(member).collect(), ..self }
     }
 
-    /// Adds the survivor of a recovery if an earlier recovery has renamed its data. Otherwise it would pass for a new member.
+    /// Adds the survivor of a recovery if an earlier recovery has renamed its data. Otherwise it would pass for a new
+    /// member.
     pub(super) fn with_renamed_survivor(mut self, plan: &Plan, hosts: &'a MemberSites) -> Self {
         let is_from_log = |step: &&Step| matches!(step.op(), Op::Restore { from: Origin::Log, .. });
         let survivor = plan.steps.iter().find(is_from_log).and_then(|step| {
@@ -153,8 +154,8 @@ impl<'a> ClusterTls<'a> {
         self.members.iter().chain(&self.leaving)
     }
 
-    /// Returns the members that a new one takes after. Those that go do not follow the file's changes, so they count only if
-    /// none stays.
+    /// Returns the members that a new one takes after. Those that go do not follow the file's changes, so they count
+    /// only if none stays.
     pub(super) fn models(&self) -> &[MemberTls<'a>] {
         let all = [&self.members, &self.leaving, &self.replaced];
         all.into_iter().find(|members| !members.is_empty()).unwrap_or(&self.members)

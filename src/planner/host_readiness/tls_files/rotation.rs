@@ -1,7 +1,7 @@
 //! Keeps each change of TLS to one stage, so that members and clients accept each other at every moment.
 //!
-//! A CA is replaced in three edits: trust the new one, issue from it, drop the old one. A cluster without TLS first gets
-//! its certificates, and only then https URLs.
+//! A CA is replaced in three edits: trust the new one, issue from it, drop the old one. A cluster without TLS first
+//! gets its certificates, and only then https URLs.
 
 use std::collections::BTreeSet;
 
@@ -84,7 +84,10 @@ pub(super) fn jump_to_https(cluster: &ClusterTls<'_>) -> Option<Finding> {
         Code::SkippedTlsStage
             .refusal("the members need their certificates before their URLs can be https")
             .detail("with `tls`, an `address` stands for https URLs")
-            .help(HintTask::KeepHttpUrls.say("first apply the file with the members' http URLs in `peerURLs` and `clientURLs`, and then switch them")),
+            .help(HintTask::KeepHttpUrls.say(
+                "first apply the file with the members' http URLs in `peerURLs` and `clientURLs`, \
+                 and then switch them",
+            )),
     )
 }
 
@@ -123,8 +126,8 @@ impl SideChange<'_> {
         changes.flat_map(which).map(|name| format!("`{name}`")).collect()
     }
 
-    /// Refuses certificates that a running member would reject. Clients may use another CA than the servers do, so that side
-    /// is checked only if its issuer changes.
+    /// Refuses certificates that a running member would reject. Clients may use another CA than the servers do, so that
+    /// side is checked only if its issuer changes.
     fn untrusted_issuer(&self) -> Option<Finding> {
         let old = self.of_other_issuer();
         if !self.issues() || (old.is_none() && self.side == TlsSide::Clients) {
@@ -149,7 +152,8 @@ impl SideChange<'_> {
             format!("the certificate of {} is from {other}`{}`", member.name(), old.issuer.name)
         };
         let rotate = format!(
-            "to rotate the CA, keep the present one there, and first apply the file with the new one in `{section}.trust`"
+            "to rotate the CA, keep the present one there, and first apply the file with the new \
+             one in `{section}.trust`"
         );
         let mut refusal = Code::SkippedTlsStage
             .refusal(format!("the members do not trust the CA `{name}` yet"))
@@ -165,7 +169,8 @@ impl SideChange<'_> {
         Some(refusal)
     }
 
-    /// Refuses to replace a working server certificate from a CA that the file does not name. Clients may trust only that CA.
+    /// Refuses to replace a working server certificate from a CA that the file does not name. Clients may trust only
+    /// that CA.
     fn unnamed_server_ca(&self) -> Option<Finding> {
         let authorities = self.cluster.authorities.of(self.side);
         let is_replaced = |member: &&MemberTls<'_>| {
@@ -259,9 +264,15 @@ impl SideChange<'_> {
         let (host, _) = hosts.api_servers().pop_first().filter(|_| is_rotation)?;
         Some(
             Code::KubernetesUsesCa
-                .refusal(format!("the Kubernetes API server on `{host}` depends on the CAs that this file changes"))
+                .refusal(format!(
+                    "the Kubernetes API server on `{host}` depends on the CAs that this file \
+                     changes"
+                ))
                 .help("name exactly the members' present CAs in `tls`")
-                .help("to rotate them, follow kubeadm's procedure: https://kubernetes.io/docs/tasks/tls/manual-rotation-of-ca-certificates/"),
+                .help(
+                    "to rotate them, follow kubeadm's procedure: \
+                     https://kubernetes.io/docs/tasks/tls/manual-rotation-of-ca-certificates/",
+                ),
         )
     }
 

@@ -123,8 +123,8 @@ impl Schedule<'_> {
             || plan.continues()
     }
 
-    /// Whether the plan keeps to a change that was reviewed without this write. A repair leaves some files out, and time makes
-    /// others due.
+    /// Whether the plan keeps to a change that was reviewed without this write. A repair leaves some files out, and
+    /// time makes others due.
     fn is_beyond_review(self, write: &TlsWrite) -> bool {
         let open = self.plan.requires().continues.as_ref().filter(|it| it.keeps_to_review);
         let covers = |scope: &ReviewedScope| scope.effects.contains(&write.effect());
@@ -173,8 +173,8 @@ pub(super) fn is_repair(plan: &Plan) -> bool {
     plan.is_recovery() || plan.purpose() == PlanPurpose::Renewal || plan.repairs_a_member()
 }
 
-/// Reports the files that a plan leaves as they are. That refuses a plan which would do nothing else, unless only time has
-/// made them due.
+/// Reports the files that a plan leaves as they are. That refuses a plan which would do nothing else, unless only time
+/// has made them due.
 pub(super) fn left_out_findings(writes: &[TlsWrite], is_empty_plan: bool) -> Vec<Finding> {
     let (aging, others): (Vec<_>, Vec<_>) =
         writes.iter().partition(|it| it.reason() == Some(ReasonToIssue::Age));

@@ -9,8 +9,8 @@ use crate::model::topology::{Authority, TlsSide};
 use crate::planner::host_readiness::tls_files::ca_files::CaFile;
 use crate::planner::host_readiness::tls_files::members::{ClusterTls, MemberTls};
 
-/// Returns the findings about the CAs that the members trust after these writes. If the file's faults `can_wait`, one that
-/// changes nobody's access is only a warning.
+/// Returns the findings about the CAs that the members trust after these writes. If the file's faults `can_wait`, one
+/// that changes nobody's access is only a warning.
 pub(super) fn findings(
     cluster: &ClusterTls<'_>,
     new: &[MemberTls<'_>],

@@ -116,7 +116,8 @@ impl Weakening {
                     // A list that is as last applied closes nothing.
                     let host = &job.place().host;
                     format!(
-                        "delete that listener from `{setting}` on `{host}`, or add it to `{field}` of {member} if clients need it"
+                        "delete that listener from `{setting}` on `{host}`, or add it to `{field}` \
+                         of {member} if clients need it"
                     )
                 } else {
                     format!("to close that listener, list only the others in `{field}` of {member}")

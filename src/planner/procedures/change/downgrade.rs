@@ -73,13 +73,23 @@ pub(crate) fn members_first(plan: &Plan, mut refusals: Vec<Finding>) -> Vec<Find
     let mut running = plan.base.members.iter().filter_map(|member| member.version);
     if pinned.is_some_and(|pinned| running.any(|runs| pinned.is_minor_before(runs))) {
         refusal.help = vec![
-            HintTask::ListMembers.say("first finish the downgrade: undo the edit of `members`, and apply only that change").asks(HintTask::Apply),
+            HintTask::ListMembers
+                .say(
+                    "first finish the downgrade: undo the edit of `members`, and apply only that \
+                     change",
+                )
+                .asks(HintTask::Apply),
         ];
     }
 
     let is_full = plan.base.disturbances.contains_key(&Disturbance::NoSpace);
     if is_full || plan.base.members.iter().any(|member| !member.health.may_run()) {
-        let help = HintPremise::ReplacementIsNeeded.say("if a member must be replaced first, cancel the downgrade in the same plan: set `cluster.version` to the newer version").asks(HintTask::CancelDowngrade);
+        let help = HintPremise::ReplacementIsNeeded
+            .say(
+                "if a member must be replaced first, cancel the downgrade in the same plan: set \
+                 `cluster.version` to the newer version",
+            )
+            .asks(HintTask::CancelDowngrade);
         refusal.help.insert(0, help);
     }
     refusals

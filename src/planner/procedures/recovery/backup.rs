@@ -79,8 +79,12 @@ pub(super) fn check(
     let Some(backup) = remains.backup else { return Ok(None) };
     backup.check_etcd(roster.topology.cluster.version)?;
     let unknown_revision = (remains.revision.is_none() && !roster.makes_a_copy()).then(|| {
-        Code::RevisionMayGoBackwards.warning("no member and no disk shows the revision of the lost cluster")
-            .detail("if the cluster was restored after this backup was taken, revision numbers will go backwards: restart all watchers")
+        Code::RevisionMayGoBackwards
+            .warning("no member and no disk shows the revision of the lost cluster")
+            .detail(
+                "if the cluster was restored after this backup was taken, revision numbers will go \
+                 backwards: restart all watchers",
+            )
     });
     Ok(unknown_revision)
 }

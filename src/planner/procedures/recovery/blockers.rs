@@ -95,7 +95,13 @@ fn how_to_restore_beside(roster: &Roster<'_>, member: &LiveMember, finding: Find
 
     if !names.is_empty() {
         let names = names.join(", ");
-        return finding.help(Hint::new(format!("to restore a separate cluster: move the old data of {names} away, and pass `--foreign-backup`")).changes_flags());
+        return finding.help(
+            Hint::new(format!(
+                "to restore a separate cluster: move the old data of {names} away, and pass \
+                 `--foreign-backup`"
+            ))
+            .changes_flags(),
+        );
     }
     if roster.accepts_foreign_backup {
         return finding.help(Hint::correct_endpoints());
@@ -285,18 +291,34 @@ pub(super) fn a_disk_is_unseen(roster: &Roster<'_>) -> Vec<Finding> {
                 .refusal(message)
                 .help(HintTask::CorrectAddress.say("correct its address in the file"))
         } else if entry.is_seen() && entry.answers() {
-            return Code::MemberMayBeAlive.refusal(format!("`{name}` is running, but its data is elsewhere"))
-                .help(Hint::name_data_dir(entry.spec.and_then(|spec| spec.host.data_dir.as_deref())))
-                .help(Hint::new("if the data was deleted: run `etcdctl snapshot save FILE`, stop the member, and use `--backup FILE`").changes_flags());
+            return Code::MemberMayBeAlive
+                .refusal(format!("`{name}` is running, but its data is elsewhere"))
+                .help(Hint::name_data_dir(
+                    entry.spec.and_then(|spec| spec.host.data_dir.as_deref()),
+                ))
+                .help(
+                    Hint::new(
+                        "if the data was deleted: run `etcdctl snapshot save FILE`, stop the \
+                         member, and use `--backup FILE`",
+                    )
+                    .changes_flags(),
+                );
         } else if let Some((mount, spec)) = roster.hosts.unmounted.get(name).zip(entry.spec) {
             let message = format!("the disk of `{name}` is not mounted");
             mount.explain(Code::MemberMayBeAlive.refusal(message), spec.address())
         } else if entry.is_seen() {
             let finding = Code::MemberMayBeAlive
                 .refusal(format!("`{name}` has no data"))
-                .help(HintTask::CheckMount.say("check that its disk is mounted where the file says"))
                 .help(
-                    HintPremise::DataIsElsewhere.say("if a move has left its data on another host: correct its address in the file").asks(HintTask::CorrectAddress),
+                    HintTask::CheckMount.say("check that its disk is mounted where the file says"),
+                )
+                .help(
+                    HintPremise::DataIsElsewhere
+                        .say(
+                            "if a move has left its data on another host: correct its address in \
+                             the file",
+                        )
+                        .asks(HintTask::CorrectAddress),
                 );
             let other = |disk: &Disk| format!("the data there belongs to member {}", disk.member);
             finding.details(entry.disk.map(other))
@@ -327,9 +349,17 @@ fn a_running_member_is_silent(roster: &Roster<'_>) -> Vec<Finding> {
     let is_silent = |entry: &&RosterEntry<'_>| entry.votes() && entry.runs() && !entry.answers();
     each(roster, is_silent, |entry| {
         let message = format!("`{}` is running, but did not answer the quorum check", entry.name);
-        Code::MemberMayBeAlive.refusal(message)
+        Code::MemberMayBeAlive
+            .refusal(message)
             .detail("enough voters may be running for a quorum")
-            .help(HintTask::PassEndpoints.say("run this command on a machine that can reach the member, or name an address: `--endpoints`").changes_flags())
+            .help(
+                HintTask::PassEndpoints
+                    .say(
+                        "run this command on a machine that can reach the member, or name an \
+                         address: `--endpoints`",
+                    )
+                    .changes_flags(),
+            )
             .help("if it hangs: stop it, and run this again")
     })
 }

@@ -82,8 +82,15 @@ fn nobody_has_everything(roster: &Roster<'_>) -> Finding {
         let log = &entry.disk?.log;
         Some(format!("`{}`: has {}, committed up to {}", entry.name, log.end(), log.proves()))
     });
-    Code::ConflictingDiskData.refusal(message)
+    Code::ConflictingDiskData
+        .refusal(message)
         .details(details)
         .help("repair the disk that has the most complete log")
-        .help(Hint::new("to discard the writes that only one disk has: move its data away, and name that member with `--lost`").changes_flags())
+        .help(
+            Hint::new(
+                "to discard the writes that only one disk has: move its data away, and name that \
+                 member with `--lost`",
+            )
+            .changes_flags(),
+        )
 }

@@ -79,8 +79,8 @@ pub(super) fn accept_unrelated_ports(draft: &mut PlanDraft, roster: &Roster<'_>)
     warnings
 }
 
-/// Whether an empty `--disk` names the member by its id, or by a name that no entry has. The name of an entry stands for
-/// the host in the file.
+/// Whether an empty `--disk` names the member by its id, or by a name that no entry has. The name of an entry stands
+/// for the host in the file.
 fn is_declared_empty(survey: &Survey, member: &LiveMember, unlisted_name: Option<&Name>) -> bool {
     let is_empty = |name: &Name| survey.disks.get(name).is_some_and(Option::is_none);
     is_empty(&member.id.to_string().into()) || unlisted_name.is_some_and(is_empty)

@@ -29,8 +29,8 @@ pub(crate) struct RecoveredCluster {
 }
 
 impl RecoveredCluster {
-    /// Describes the `live` cluster, whose unfinished apply has this `intent`. Returns `None` if the operator asks for a
-    /// backup that is not known to be restored already.
+    /// Describes the `live` cluster, whose unfinished apply has this `intent`. Returns `None` if the operator asks for
+    /// a backup that is not known to be restored already.
     pub(crate) fn new(
         file: &TopologyFile,
         remains: &RecoveryEvidence,

@@ -193,26 +193,39 @@ pub(super) fn leave_out(
 ) -> Vec<(Name, Finding)> {
     let (mut warnings, mut has_learner) = (Vec::new(), false);
     topology.members.retain(|entry @ MemberSpec { name, role, .. }| {
-        let because = |why| Code::MemberJoinsLater.warning(format!("`{name}` does not join: {why}"));
+        let because =
+            |why| Code::MemberJoinsLater.warning(format!("`{name}` does not join: {why}"));
         if is_member(entry) {
             return true;
         } else if hosts.unreachable.contains(name) {
-            let help =
-                HintPremise::Later.say("after the recovery, repair each lost host or replace its entry in the file, then").run(HintSubcommand::Plan);
+            let help = HintPremise::Later
+                .say(
+                    "after the recovery, repair each lost host or replace its \
+                    entry in the file, then",
+                )
+                .run(HintSubcommand::Plan);
             warnings.push((name.clone(), because("its host cannot be reached").help(help)));
         } else if hosts.unreadable.contains(name) {
             let warning = because("its host is up, but could not be inspected")
-                .detail("etcdplan does not stop the etcd on that host, which has the old cluster's data")
+                .detail(
+                    "etcdplan does not stop the etcd on that host, which has the old cluster's \
+                     data",
+                )
                 .help("before the recovery, stop and disable that etcd yourself");
-            let help = HintPremise::Later.say("after the recovery, repair that host, then").run(HintSubcommand::Plan);
+            let help = HintPremise::Later
+                .say("after the recovery, repair that host, then")
+                .run(HintSubcommand::Plan);
             warnings.push((name.clone(), warning.help(help)));
         } else if hosts.awaiting_kubeadm.contains(name) {
-            let help = HintPremise::Later.say("after the recovery, this prints the commands for that").run(HintSubcommand::Apply);
+            let help = HintPremise::Later
+                .say("after the recovery, this prints the commands for that")
+                .run(HintSubcommand::Apply);
             warnings.push((name.clone(), because("its host needs `kubeadm join`").help(help)));
         } else if *role == Role::Learner && has_learner {
-            let help =
-                "if `--max-learners` allows it, add the learner manually: `etcdctl member add --learner`";
-            warnings.push((name.clone(), because("etcdplan does not add a second learner").help(help)));
+            let help = "if `--max-learners` allows it, add the learner manually: `etcdctl member \
+                add --learner`";
+            warnings
+                .push((name.clone(), because("etcdplan does not add a second learner").help(help)));
         } else {
             has_learner |= *role == Role::Learner;
             return true;

@@ -81,8 +81,8 @@ impl<'a> Roster<'a> {
         cannot_open(entry.spec?.address(), installed, database.cluster_version?)
     }
 
-    /// Whether a member has begun again on an empty disk: its log has only the entries that a bootstrap writes. It votes
-    /// for any candidate, whatever it had acknowledged before.
+    /// Whether a member has begun again on an empty disk: its log has only the entries that a bootstrap writes. It
+    /// votes for any candidate, whatever it had acknowledged before.
     pub(super) fn has_forgotten(&self, entry: &RosterEntry<'_>) -> bool {
         let is_blank = |disk: &Disk| disk.log.end().term == 1 && disk.log.beginning.is_none();
         entry.data().is_some_and(|disk| is_blank(disk) && disk.flaw.is_none())
@@ -103,7 +103,8 @@ impl<'a> Roster<'a> {
         self.remains.databases.get(&entry.spec?.name)?.unknown_version()
     }
 
-    /// The voters whose logs are not known in full. Empty if the others are a quorum, which has every acknowledged write.
+    /// The voters whose logs are not known in full. Empty if the others are a quorum, which has every acknowledged
+    /// write.
     pub(super) fn may_hide_writes(&self) -> Vec<&RosterEntry<'a>> {
         let is_read = |entry: &&RosterEntry<'_>| {
             entry.data().is_some_and(|disk| disk.flaw.is_none()) && !self.has_forgotten(entry)

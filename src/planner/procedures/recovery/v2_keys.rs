@@ -22,7 +22,8 @@ pub(super) fn check_restore(roster: &Roster<'_>) -> Result<Option<Finding>, Find
     }
 
     let salvage = format!(
-        "stop `{survivor}` if it runs, run `etcdplan salvage DIR -o FILE` on its host, and pass that file with `--backup`"
+        "stop `{survivor}` if it runs, run `etcdplan salvage DIR -o FILE` on its host, and pass \
+         that file with `--backup`"
     );
     Err(Code::RestoreWouldDropV2Keys
         .refusal("a restore would drop the cluster's v2 API keys")

@@ -15,12 +15,16 @@ use crate::planner::procedures::recovery::roster::{Roster, RosterEntry};
 /// logs some may be missing.
 pub(super) fn what_may_be_lost(roster: &Roster<'_>) -> Vec<Finding> {
     if roster.makes_a_copy() {
-        return Code::ClonesAnotherCluster.warning("this is a copy of another cluster: clients of the original must not reach the copy",
-        )
-        .detail(
-            "their credentials also work on the copy, and etcd's clients do not check the cluster id",
-        )
-        .into();
+        return Code::ClonesAnotherCluster
+            .warning(
+                "this is a copy of another cluster: clients of the original must not reach the \
+                 copy",
+            )
+            .detail(
+                "their credentials also work on the copy, and etcd's clients do not check the \
+                 cluster id",
+            )
+            .into();
     }
 
     if let Some(backup) = &roster.survey.backup {
@@ -264,8 +268,15 @@ pub(super) fn other_version(topology: &Topology, remains: &RecoveryEvidence) -> 
         .filter(|wanted| written.is_minor_before(*wanted) && !remains.is_downgrading())?;
 
     let Version { major, minor, .. } = written;
-    Code::RecoveryMayUpgrade.warning(format!("the data is that of etcd {major}.{minor}, but the file says {wanted}"))
-.detail(format!("if all members start with {wanted}, the cluster is upgraded without the checks of an upgrade"))
-.help(HintPremise::OtherGoal.say(format!("to upgrade later: before the first step, install etcd {major}.{minor} and write its version into the file")))
-.into()
+    Code::RecoveryMayUpgrade
+        .warning(format!("the data is that of etcd {major}.{minor}, but the file says {wanted}"))
+        .detail(format!(
+            "if all members start with {wanted}, the cluster is upgraded without the checks of an \
+             upgrade"
+        ))
+        .help(HintPremise::OtherGoal.say(format!(
+            "to upgrade later: before the first step, install etcd {major}.{minor} and write its \
+             version into the file"
+        )))
+        .into()
 }

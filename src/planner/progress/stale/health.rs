@@ -43,8 +43,12 @@ pub(crate) fn check_survived(
     }
 
     let went = if is_dated { "went" } else { "may have gone" };
-    Err(Code::DownDuringDefragment.error(format!("{now} {went} down while `apply` was {}", action.doing()))
-        .detail("the member is running again, and etcdplan does not repeat the request; the member's log shows the cause, such as a full disk or a memory limit"))
+    Err(Code::DownDuringDefragment
+        .error(format!("{now} {went} down while `apply` was {}", action.doing()))
+        .detail(
+            "the member is running again, and etcdplan does not repeat the request; the member's \
+             log shows the cause, such as a full disk or a memory limit",
+        ))
 }
 
 /// Refuses to continue a recovery if a voter of the lost cluster has come back, because two clusters could then serve.
@@ -65,10 +69,12 @@ pub(crate) fn check_lost_members(
 
     let message = format!("there may be a quorum: `{name}` is {}", voter.health);
     let lost = plan.base.cluster_id;
-    Err(Code::MayHaveQuorum.refusal(message)
+    Err(Code::MayHaveQuorum
+        .refusal(message)
         .help(HintTask::Repeat.say("plan the recovery again, with the same flags"))
         .help(format!(
-            "on each host where the recovery renamed the data: move `member` away, and rename `member.{lost}` to `member`"
+            "on each host where the recovery renamed the data: move `member` away, and rename \
+             `member.{lost}` to `member`"
         )))
 }
 

@@ -12,11 +12,11 @@ use crate::plan::Plan;
 use crate::plan::start_settings::files;
 use crate::planner::likely_mistakes::upgrade::cannot_open;
 
-/// Stops the run if the CA file of a running member has changed, or can no longer be read. The finding is a *not yet* if
-/// no file has another CA, because an installer may be about to write it again.
+/// Stops the run if the CA file of a running member has changed, or can no longer be read. The finding is a *not yet*
+/// if no file has another CA, because an installer may be about to write it again.
 ///
-/// etcd reads that file only at its start, but reads its certificate at each handshake. So a member would go on trusting
-/// the old CA, and show a certificate of the new one.
+/// etcd reads that file only at its start, but reads its certificate at each handshake. So a member would go on
+/// trusting the old CA, and show a certificate of the new one.
 pub(crate) fn check_authorities(
     before: &MemberSites,
     after: &MemberSites,
@@ -55,7 +55,10 @@ pub(crate) fn check_authorities(
         .error("the CA file of a running member has changed")
         .details(changes)
         .detail("etcd trusts the old CA until it restarts, so new connections may fail")
-        .help(HintTask::PutCaBack.say("put the old CA and certificates back on those hosts, and restart no member before that"))
+        .help(HintTask::PutCaBack.say(
+            "put the old CA and certificates back on those hosts, and restart no member before \
+             that",
+        ))
         .help("make the hook issue certificates from this cluster's CA")
         .help(run_again());
     Err(Finding { severity, ..finding })
@@ -139,8 +142,8 @@ pub(crate) fn check_members(before: &Observation, after: &Observation) -> Result
     if lines.is_empty() { Ok(()) } else { Err(steps_differ().details(lines)) }
 }
 
-/// Stops the run for a warning about a host that the hook has caused: if a running member could no longer restart, or if
-/// a new plan would restart a member for its drift.
+/// Stops the run for a warning about a host that the hook has caused: if a running member could no longer restart, or
+/// if a new plan would restart a member for its drift.
 ///
 /// While a member is down, no plan corrects drift, so the repair continues.
 pub(crate) fn check_new_warnings(
@@ -189,7 +192,8 @@ fn cannot_restart(causes: Vec<Finding>) -> Finding {
         .help(run_again())
 }
 
-/// Warns of each running member whose host now has another etcd. With `cluster.version`, the checks of the hosts do that.
+/// Warns of each running member whose host now has another etcd. With `cluster.version`, the checks of the hosts do
+/// that.
 pub(crate) fn replaced_binaries(
     plan: &Plan,
     before: &MemberSites,

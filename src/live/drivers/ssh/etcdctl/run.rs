@@ -1,7 +1,7 @@
 //! Starts `etcdctl` in a host's root shell. `shell/etcdctl/run.sh` is the other end.
 //!
-//! sudo logs only the command that opens the shell, so the arguments travel as that shell's input. Where sudo logs the input
-//! too, they take a second login without sudo, which passes them on through a named pipe.
+//! sudo logs only the command that opens the shell, so the arguments travel as that shell's input. Where sudo logs the
+//! input too, they take a second login without sudo, which passes them on through a named pipe.
 
 use std::ffi::{OsStr, OsString};
 use std::io;

@@ -31,7 +31,9 @@ const OF_SSH: [KnownLoginFailure; 9] = [
         signs: &["Could not resolve hostname"],
         problem: "unknown host name",
         help: |_| {
-            "check the name, which is `host.address` in a topology file; if it is an alias, pass the configuration that defines it: `--ssh-config`, or `driver.ssh.configFile`".into()
+            "check the name, which is `host.address` in a topology file; if it is an alias, pass \
+             the configuration that defines it: `--ssh-config`, or `driver.ssh.configFile`"
+                .into()
         },
     },
     KnownLoginFailure {
@@ -73,8 +75,10 @@ const OF_SSH: [KnownLoginFailure; 9] = [
         problem: "the host accepts none of your ssh keys",
         help: |login| {
             format!(
-                "try to log in manually: `ssh -v {login}`; if ssh prompts for input, use ssh-agent or keep a `ControlMaster` open"
-            ).into()
+                "try to log in manually: `ssh -v {login}`; if ssh prompts for input, use ssh-agent \
+                 or keep a `ControlMaster` open"
+            )
+            .into()
         },
     },
 ];
@@ -202,7 +206,11 @@ impl SshDestination {
             ShellFailure::Asks => {
                 let jump = self.config.jump_host().unwrap_or(host);
                 return cannot_work(host, &format!("the login to its jump host `{jump}` {ASKS}"))
-                    .help(format!("see the question: `ssh {login} true`; accept a host key once, and for a password or a second factor keep a `ControlMaster` to the jump host open"));
+                    .help(format!(
+                        "see the question: `ssh {login} true`; accept a host key once, and for a \
+                         password or a second factor keep a `ControlMaster` to the jump host \
+                         open"
+                    ));
             }
             ShellFailure::Stalled(limit) => {
                 let through = if self.config.has_master() {

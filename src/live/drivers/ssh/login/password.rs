@@ -48,17 +48,20 @@ impl SudoPassword {
         let asks = cannot_work(host, "sudo asks for a password");
         match self {
             // A second line would be a second attempt, or a command.
-            Self::Given(password) if password.0.contains(['\n', '\r']) => {
-                Err(asks.detail(format!("`{SUDO_PASSWORD}` has more than one line")).help("set it to the password alone"))
-            }
+            Self::Given(password) if password.0.contains(['\n', '\r']) => Err(asks
+                .detail(format!("`{SUDO_PASSWORD}` has more than one line"))
+                .help("set it to the password alone")),
             Self::Given(password) => Ok(password.clone()),
             Self::Unasked | Self::Missing | Self::Needed => {
                 Err(asks.help(format!("run this on a terminal, or set `{SUDO_PASSWORD}`")))
             }
             Self::Rejected(by) if by == host => Err(rejected(host)),
-            Self::Unconfirmed(by) => Err(asks.detail(format!(
-                "no password is sent, because the connection to `{by}` was lost while sudo was checking the password"
-            )).help("run the same command again")),
+            Self::Unconfirmed(by) => Err(asks
+                .detail(format!(
+                    "no password is sent, because the connection to `{by}` was lost while sudo was \
+                     checking the password"
+                ))
+                .help("run the same command again")),
             Self::Rejected(by) => Err(asks
                 .detail(format!("no password is sent, because `{by}` rejected it"))
                 .help("run the same command again with the correct password")),

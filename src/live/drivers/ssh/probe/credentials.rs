@@ -103,7 +103,8 @@ impl<'a> CredentialProbe<'a> {
         })
     }
 
-    /// Reads the certificates that a member's settings name, the others in the same directories, and those of `tls.admin`.
+    /// Reads the certificates that a member's settings name, the others in the same directories, and those of
+    /// `tls.admin`.
     pub(in crate::live::drivers::ssh) async fn certificates(
         &self,
         etcd: &EtcdOnHost,

@@ -440,7 +440,8 @@ fn file_questions(
     paths
 }
 
-/// Asks about the files at these `paths`, the CA files that were replaced under the process, and the public parts of `keys`.
+/// Asks about the files at these `paths`, the CA files that were replaced under the process, and the public parts of
+/// `keys`.
 fn about_files<'k>(
     facts: &HostFacts,
     paths: &BTreeMap<String, String>,

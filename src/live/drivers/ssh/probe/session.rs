@@ -64,7 +64,8 @@ impl ProbeSession<'_> {
         self.ask_with(&format!("eval \"${PROBE_FUNCTIONS}\""), limit, questions).await
     }
 
-    /// Asks a question that needs only the functions for credentials. Sending all others would take two more round trips.
+    /// Asks a question that needs only the functions for credentials. Sending all others would take two more round
+    /// trips.
     pub(super) async fn ask_of_credentials(
         &self,
         question: String,
@@ -203,8 +204,10 @@ impl ProbeSession<'_> {
     }
 
     pub(super) fn cannot_look(&self) -> Finding {
-        Code::HostTaskFailed.error(format!("cannot inspect `{}`", self.host))
-            .help("ssh reaches that host: log in, and look for a full or hung disk, a lack of memory, or a hung systemd")
+        Code::HostTaskFailed.error(format!("cannot inspect `{}`", self.host)).help(
+            "ssh reaches that host: log in, and look for a full or hung disk, a lack of memory, or \
+             a hung systemd",
+        )
     }
 }
 
