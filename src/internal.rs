@@ -109,15 +109,10 @@ pub use crate::plan::provisioning::{
 pub use crate::plan::purpose::PlanPurpose;
 pub use crate::plan::reviews::footprint::Footprint;
 pub use crate::plan::reviews::markers::PullRequestComment;
-pub use crate::plan::reviews::next_change::LiveClusterState;
-pub use crate::plan::reviews::next_change::PlanStatus;
-pub use crate::plan::reviews::next_change::Review;
-pub use crate::plan::reviews::next_change::ReviewedPlan;
-pub use crate::plan::reviews::next_change::RolloutCluster;
-pub use crate::plan::reviews::next_change::RolloutDecision;
-pub use crate::plan::reviews::next_change::StopReason;
-pub use crate::plan::reviews::next_change::decide;
-pub use crate::plan::reviews::next_change::own_verdicts;
+pub use crate::plan::reviews::next_change::{
+    LiveClusterState, PlanStatus, Review, ReviewedPlan, RolloutCluster, RolloutDecision,
+    StopReason, decide, own_verdicts,
+};
 pub use crate::plan::reviews::stop::{JobEnd, RolloutAttempt, RolloutStop, fixed_rollouts};
 pub use crate::plan::step_safety::evidence::NamedEvidence;
 pub use crate::plan::step_safety::next_leader::move_leader_first;

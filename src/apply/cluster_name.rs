@@ -5,9 +5,9 @@ use crate::live::backend::Etcd;
 use crate::live::backend::records::last_apply;
 use crate::plan::Plan;
 use crate::plan::caveats::Caveat;
-use crate::planner::likely_mistakes::cluster_name::check_recorded_name;
-use crate::planner::likely_mistakes::cluster_name::depends_on_name;
-use crate::planner::likely_mistakes::cluster_name::keeps_one_of;
+use crate::planner::likely_mistakes::cluster_name::{
+    check_recorded_name, depends_on_name, keeps_one_of,
+};
 
 /// Whether it is established that a plan's file is meant for the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -63,31 +63,15 @@ pub(super) async fn end_without_run(
         return None;
     }
 
-    let read = match last_apply::read_with_intent(&**cluster, &plan.base).await {
+    let is_change = matches!(task, Some(PlanTask::Change(_)));
+    let record = &match Box::pin(record_if_healthy(plan, is_change, &**cluster)).await {
         Ok(record) => record,
         Err(why) => {
-            say(why.message);
+            why.into_iter().for_each(say);
             return Some(Exit::Refused);
         }
     };
-    let record = &read;
     let unfinished = record.unfinished(&plan.base);
-    // A run succeeds in spite of an alarm that it has found, and so does its repetition.
-    let mut live = plan.base.clone();
-    let began_full = |it: &Intent| it.base.disturbances.contains_key(&Disturbance::NoSpace);
-    if plan.continues() && unfinished.is_some_and(began_full) {
-        live.disturbances.remove(&Disturbance::NoSpace);
-    }
-    if !is_healthy(plan, &live) {
-        return Some(Exit::Refused);
-    }
-    let is_change = matches!(task, Some(PlanTask::Change(_)));
-    if is_change
-        && let Some(rejection) = Box::pin(find_rejected_write(record, &plan.base, &**cluster)).await
-    {
-        say(rejection);
-        return Some(Exit::Refused);
-    }
 
     let mut named = record.settings.clone();
     put_name_into(plan, &mut named);
@@ -180,6 +164,30 @@ pub(super) async fn end_without_run(
         say(format!("Recorded the cluster's name, `{}`.", plan.topology.cluster.name).into());
     }
     Some(done)
+}
+
+/// Reads the record, unless the cluster is not healthy. The error says why, if the plan does not.
+async fn record_if_healthy(
+    plan: &Plan,
+    is_change: bool,
+    cluster: &impl Etcd,
+) -> Result<Record, Option<Text>> {
+    let record =
+        last_apply::read_with_intent(cluster, &plan.base).await.map_err(|it| it.message)?;
+
+    // A run succeeds in spite of an alarm that it has found, and so does its repetition.
+    let mut live = plan.base.clone();
+    let began_full = |it: &Intent| it.base.disturbances.contains_key(&Disturbance::NoSpace);
+    if plan.continues() && record.unfinished(&live).is_some_and(began_full) {
+        live.disturbances.remove(&Disturbance::NoSpace);
+    }
+    if !is_healthy(plan, &live) {
+        return Err(None);
+    }
+    if is_change && let Some(rejection) = find_rejected_write(&record, &live, cluster).await {
+        return Err(Some(rejection));
+    }
+    Ok(record)
 }
 
 /// Repeats the write check on the voters with an unfinished change, and describes the first rejection. If that check

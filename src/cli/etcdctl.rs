@@ -26,6 +26,7 @@ use crate::live::drivers::{ClusterIdentity, EtcdctlHosts, PASSWORD_VARIABLES};
 use crate::live::etcd::Settings;
 use crate::model::cluster::member::{Health, Role};
 use crate::model::cluster::observation::Observation;
+use crate::model::record::stored::cluster_name_in;
 use crate::model::topology::{DriverKind, PLACEHOLDER_NAME, Topology};
 use crate::report::code;
 
@@ -173,7 +174,7 @@ fn variables(settings: &Settings, command: &EtcdctlCommand) -> Vec<(&'static str
 
 fn check_identity(file: &Topology, found: &ClusterIdentity) -> Result<(), Finding> {
     file.cluster.check_id(&Observation { cluster_id: found.id, ..Observation::default() })?;
-    check_name(file, found.record.as_deref().and_then(last_apply::cluster_name_in).as_deref())
+    check_name(file, found.record.as_deref().and_then(cluster_name_in).as_deref())
 }
 
 fn check_cluster(

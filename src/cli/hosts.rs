@@ -15,14 +15,14 @@ use crate::cli::file::{self, LoadedTopology};
 use crate::diagnosis::outage::{HostEvidence, HostVerdict, RemedyPlanInput};
 use crate::gather::look::while_logging_in;
 use crate::live::backend::records::last_apply;
-use crate::live::drivers::Dialer;
-use crate::live::drivers::Machines;
+use crate::live::drivers::{Dialer, Machines};
 use crate::live::etcd::Cluster;
 use crate::model::cluster::member::Name;
 use crate::model::cluster::observation::Observation;
 use crate::model::evidence::discovered_route::DiscoveredRoute;
-use crate::model::evidence::hosts::ProbeScope;
-use crate::model::evidence::hosts::{MemberSite, MemberSites, RejectedClient, StoredCluster};
+use crate::model::evidence::hosts::{
+    MemberSite, MemberSites, ProbeScope, RejectedClient, StoredCluster,
+};
 use crate::model::evidence::recording::{Evidence, Recording};
 use crate::model::evidence::settings_record::{SettingsBase, SettingsRecord};
 use crate::model::topology::{

@@ -15,8 +15,7 @@ use crate::gather::{self, TopologyWithHosts};
 use crate::live::backend::records::last_apply;
 use crate::live::etcd::Cluster;
 use crate::model::evidence::fleet_recording::{RecordedCluster, RecordedState};
-use crate::model::evidence::hosts::ProbeScope;
-use crate::model::evidence::hosts::ProbedEntry;
+use crate::model::evidence::hosts::{ProbeScope, ProbedEntry};
 use crate::model::evidence::recording::Recording;
 use crate::report::code;
 

@@ -16,7 +16,7 @@ pub async fn with_keys(mut work: UnfinishedWork, cluster: &impl Etcd) -> Unfinis
         record.into_evidence(live);
     let rest = work.evidence;
     work.evidence =
-        Evidence { intent, unfinished_starts, settings, originals, cluster_name, ..rest };
+        Evidence { intent, settings, originals, cluster_name, unfinished_starts, ..rest };
 
     if live.leader.is_some() {
         work.lock_holder = cluster.lock_holder().await;

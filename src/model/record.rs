@@ -1,5 +1,5 @@
-//! What an apply records in the cluster, in the key `etcdplan/last-apply`. Only `live/backend/records/last_apply/`
-//! knows how that key is stored.
+//! What an apply records in the cluster, in the key `etcdplan/last-apply`. Only `stored.rs` knows how that key
+//! is stored, and `live/backend/records/last_apply.rs` reads and writes it.
 
 mod continued;
 pub(crate) mod earlier_restarts;
@@ -10,6 +10,7 @@ pub(crate) mod pending;
 pub(crate) mod reboots;
 pub(crate) mod remaining;
 pub(crate) mod reviewed_scope;
+pub(crate) mod stored;
 
 use std::collections::BTreeMap;
 

@@ -141,7 +141,7 @@ impl Plan {
 
         // A member that moves inherits its settings like a new one.
         let arriving = Job { live: job.live.clone().filter(|_| job.arrives()), ..job.clone() };
-        let facts = hosts.and_then(|hosts| job.facts(&hosts)).cloned().unwrap_or_default();
+        let facts = hosts.and_then(|hosts| job.facts(hosts)).cloned().unwrap_or_default();
         let mut settings = StartSettings::new(&arriving, &facts, model.as_ref()).effective(&facts);
         settings.retain(|key, value| {
             ![WITHHELD, OTHER].contains(&value.as_str()) && !is_secret(key.as_str(), value)

@@ -7,8 +7,8 @@
 //! ```
 //!
 //! Nothing is replayed. Every run compares what is wanted with what is there, so a run that was dropped, or a result
-//! that was not written, is no special case. `docs/reference/pipeline.md` has the invariants, and `tests/fast/rollouts.rs` explores
-//! them. Nothing here does I/O.
+//! that was not written, is no special case. `docs/reference/pipeline.md` has the invariants, and
+//! `tests/fast/rollouts.rs` explores them. Nothing here does I/O.
 
 pub(crate) mod footprint;
 pub(crate) mod markers;

@@ -28,8 +28,7 @@ use crate::model::evidence::hosts::{
 use crate::model::evidence::originals::StartOriginals;
 use crate::model::evidence::secret_values;
 use crate::model::evidence::settings_record::SettingsBase;
-use crate::model::topology::TlsSide;
-use crate::model::topology::{MemberSpec, Topology};
+use crate::model::topology::{MemberSpec, TlsSide, Topology};
 use crate::plan::diff::pair::kept;
 use crate::plan::job::Job;
 use crate::plan::requirements::{DefaultsScope, NewCluster};

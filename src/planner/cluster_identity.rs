@@ -17,11 +17,9 @@ use crate::model::topology::{MemberSpec, Topology};
 use crate::plan::caveats::Caveat;
 use crate::plan::diff::{Change, ChangeKind};
 use crate::planner::draft::PlanDraft;
-use crate::planner::likely_mistakes::cluster_name::check_recorded_name;
-use crate::planner::likely_mistakes::cluster_name::keeps_a_member;
-use crate::planner::likely_mistakes::cluster_name::located;
-use crate::planner::likely_mistakes::cluster_name::other_name;
-use crate::planner::likely_mistakes::cluster_name::require_same_name;
+use crate::planner::likely_mistakes::cluster_name::{
+    check_recorded_name, keeps_a_member, located, other_name, require_same_name,
+};
 use crate::planner::request::ChangeRequest;
 use crate::planner::situation::Situation;
 
@@ -35,9 +33,9 @@ pub(super) fn check_for_change(
     if asked.bootstrap {
         has_only_entries(draft, recorded_name)?;
     }
-    if !keeps_a_member(&draft, &asked.members.replace) || is_lookalike(&draft.topology, &draft.base)
+    if !keeps_a_member(draft, &asked.members.replace) || is_lookalike(&draft.topology, &draft.base)
     {
-        require_same_name(&draft, recorded_name)?;
+        require_same_name(draft, recorded_name)?;
     }
 
     if is_tied_to_file(draft) {
@@ -55,7 +53,7 @@ pub(super) fn check_for_change(
 /// Judges a draft by the cluster's recorded name, and adds the caveat if a person must confirm the cluster.
 pub(super) fn check_name(draft: &mut PlanDraft, recording: &Recording) -> Result<(), Finding> {
     if let Some(warning) =
-        check_recorded_name(&draft, &recording.live, recording.evidence.recorded_name())?
+        check_recorded_name(draft, &recording.live, recording.evidence.recorded_name())?
     {
         draft.add_caveat(Caveat::UnverifiedCluster, warning);
     }
@@ -91,8 +89,8 @@ pub(super) fn check_for_upkeep(
     recorded_name: Option<&str>,
 ) -> Result<(), Finding> {
     is_this_cluster(&draft.topology, &draft.base)?;
-    if !keeps_a_member(&draft, &BTreeSet::new()) {
-        require_same_name(&draft, recorded_name)?;
+    if !keeps_a_member(draft, &BTreeSet::new()) {
+        require_same_name(draft, recorded_name)?;
     }
     if is_tied_to_file(draft) { Ok(()) } else { Err(unrelated_cluster(draft)) }
 }
@@ -276,13 +274,13 @@ fn refuse_bootstrap(
         .help(Hint::correct_endpoints());
 
     // Without the flag, a file that is meant for a new cluster would rename this one, or take it over.
-    if let Some(name) = other_name(&draft, recorded_name) {
+    if let Some(name) = other_name(draft, recorded_name) {
         return Err(finding.detail(format!("that cluster is `{name}`")));
     }
     if finding.details.is_empty() {
         return Ok(());
     }
-    if !keeps_a_member(&draft, &BTreeSet::new()) || is_lookalike(&draft.topology, &draft.base) {
+    if !keeps_a_member(draft, &BTreeSet::new()) || is_lookalike(&draft.topology, &draft.base) {
         return Err(finding);
     }
     Err(finding.help(

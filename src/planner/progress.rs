@@ -25,9 +25,8 @@ use crate::model::cluster::observation::{LiveMember, Observation};
 use crate::model::cluster::op::Op;
 use crate::model::cluster::quorum::Standing;
 use crate::model::record::intent::Intent;
-use crate::plan::Plan;
-use crate::plan::assumed_health;
 use crate::plan::diff::{Change, ChangeKind};
+use crate::plan::{Plan, assumed_health};
 
 /// The progress of a run: the last observation, and the completed actions that etcd does not show.
 ///

@@ -19,12 +19,10 @@ use crate::planner::draft::{PlanDraft, ProposedSteps};
 use crate::planner::drift::on_hosts::HostComparison;
 use crate::planner::drift::{consent, recorded, reverts, unrecorded};
 use crate::planner::host_readiness::delete_or_rename_data::refusals_of_wipes;
-use crate::planner::host_readiness::departed_keys;
 use crate::planner::host_readiness::preflight::{self, PreflightResult};
-use crate::planner::host_readiness::{kubespray, tls_files};
+use crate::planner::host_readiness::{departed_keys, kubespray, tls_files};
 use crate::planner::inputs::{PlanScope, Planner};
-use crate::planner::likely_mistakes::cluster_name::rename_warning;
-use crate::planner::likely_mistakes::cluster_name::require_same_name;
+use crate::planner::likely_mistakes::cluster_name::{rename_warning, require_same_name};
 use crate::planner::likely_mistakes::unasked_upgrade::check_promotions;
 use crate::planner::likely_mistakes::{
     abandoned_change, misspelled_settings, one_way_upgrade, upgrade, weaker_tls,
@@ -106,7 +104,7 @@ impl Planner<'_> {
             }
             // In these two, the disks say which cluster is meant.
             Situation::Destroy => {
-                require_same_name(&draft, recorded_name)?;
+                require_same_name(draft, recorded_name)?;
                 destroy::propose(draft, &evidence.remains.survey.disks)?
             }
             Situation::Recovery { in_place } => {
@@ -246,7 +244,7 @@ impl Planner<'_> {
 
         let is_change = situation.change().is_some();
         if is_change && !draft.is_refused() && !draft.is_recovery() {
-            draft.add(rename_warning(&draft, recording.evidence.cluster_name.as_deref()));
+            draft.add(rename_warning(draft, recording.evidence.cluster_name.as_deref()));
         }
         // A change is refused for the unread keys, or has warned that it cannot compare the settings.
         let unread = recording.evidence.unread_keys.as_ref();
@@ -291,13 +289,13 @@ impl Planner<'_> {
         let hosts = recording.evidence.hosts.clone();
         let review = hosts
             .as_ref()
-            .map(|hosts| preflight::review(&left_to_check(&draft, recording), hosts, None));
+            .map(|hosts| preflight::review(&left_to_check(draft, recording), hosts, None));
         let mut for_rules = recording.clone();
         for_rules.evidence.quotas_on_hosts.extend(review.iter().flat_map(|it| it.quotas.clone()));
         draft.add(draft.judge_remaining_steps(&for_rules));
 
-        draft.add(refusals_of_wipes(&draft));
-        draft.add(check_promotions(&draft));
+        draft.add(refusals_of_wipes(draft));
+        draft.add(check_promotions(draft));
         draft.add(misspelled_settings::refusals(draft, &recording.evidence));
         draft.add(upgrade::findings(draft, &recording.evidence));
         draft.add(one_way_upgrade::refusal(draft, self.file, recording));

@@ -11,8 +11,11 @@ mod back_out;
 mod change;
 mod restore;
 
+use std::collections::BTreeSet;
+
 use crate::base::finding::Finding;
-use crate::model::cluster::member::Health;
+use crate::base::help::{HintFlag, HintMembers};
+use crate::model::cluster::member::{Health, Name};
 use crate::model::cluster::observation::{Disturbance, LastApply, LiveMember, Observation};
 use crate::model::evidence::hosts::{DataState, HostFacts, MemberSites};
 use crate::model::evidence::recording::Evidence;
@@ -260,6 +263,11 @@ impl UnfinishedWork {
         // The record that the only voter's host keeps during its move has no scope.
         intent.scopes.last().map_or(self.record().is_none(), |scope| scope.min_can_lose < 0)
     }
+}
+
+/// Builds `flag` with these member names. Returns `None` if there are no names.
+fn names_flag(flag: fn(HintMembers) -> HintFlag, names: BTreeSet<Name>) -> Option<HintFlag> {
+    (!names.is_empty()).then(|| flag(HintMembers::named(names)))
 }
 
 /// Whether a plan for this file sees the settings of the members' processes.

@@ -5,11 +5,9 @@
 
 use crate::model::cluster::member::Role;
 use crate::model::cluster::op::Op;
-use crate::plan::Plan;
-use crate::plan::Step;
 use crate::plan::purpose::PlanPurpose;
-use crate::planner::host_readiness::delete_or_rename_data::relocated_by;
-use crate::planner::host_readiness::delete_or_rename_data::renames_unseen_data_of;
+use crate::plan::{Plan, Step};
+use crate::planner::host_readiness::delete_or_rename_data::{relocated_by, renames_unseen_data_of};
 use crate::report::Depth;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

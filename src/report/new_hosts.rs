@@ -44,7 +44,7 @@ pub(super) fn defaults(plan: &Plan) -> Vec<Text> {
         return Vec::new();
     }
     let Some(first) = Job::all(plan).into_iter().find(Job::starts) else { return Vec::new() };
-    let facts = plan.sites().and_then(|hosts| first.facts(&hosts));
+    let facts = plan.sites().and_then(|hosts| first.facts(hosts));
     let model = first.entry.as_ref().zip(plan.sites()).and_then(|(entry, hosts)| {
         SettingsSource::choose(entry, &plan.topology, &plan.base, hosts)
     });

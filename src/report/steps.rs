@@ -8,8 +8,7 @@ use crate::model::cluster::quorum::Standing;
 use crate::plan::preparation::Preparation;
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::{Performer, Plan, Step};
-use crate::planner::host_readiness::delete_or_rename_data::relocated_by;
-use crate::planner::host_readiness::delete_or_rename_data::renames_unseen_data_of;
+use crate::planner::host_readiness::delete_or_rename_data::{relocated_by, renames_unseen_data_of};
 use crate::planner::procedures::change::corruption::disarms_corruption;
 use crate::report::effects::SideEffectWriter;
 use crate::report::{

@@ -6,8 +6,7 @@ use crate::model::cluster::op::Op;
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::step_safety::can_downgrade;
 use crate::plan::{Plan, Step};
-use crate::planner::host_readiness::delete_or_rename_data::relocated_by;
-use crate::planner::host_readiness::delete_or_rename_data::renames_unseen_data_of;
+use crate::planner::host_readiness::delete_or_rename_data::{relocated_by, renames_unseen_data_of};
 use crate::report::code;
 
 /// Returns the note about the backup and the irreversible effects, unless the plan has no data to put at risk.

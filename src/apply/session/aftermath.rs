@@ -16,8 +16,7 @@ use crate::model::record::last_change::RecordedFailure;
 use crate::plan::purpose::PlanPurpose;
 use crate::planner::likely_mistakes::leftovers::FinishedWork;
 use crate::planner::way_back::reach::{BegunStarts, ChangeExtent, ChangeReach};
-use crate::planner::way_back::way_back_from;
-use crate::planner::way_back::{StoppedChange, WayBack};
+use crate::planner::way_back::{StoppedChange, WayBack, way_back_from};
 
 /// The state in which a run left the cluster, with warnings about it.
 #[derive(Debug, Default)]

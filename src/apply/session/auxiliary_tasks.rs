@@ -34,10 +34,8 @@ use crate::plan::preparation::{CompletedPreparations, Preparation};
 use crate::plan::provisioning::Provision;
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::{Plan, Step};
-use crate::planner::host_readiness::delete_or_rename_data::WhyUnverified;
-use crate::planner::host_readiness::delete_or_rename_data::reason_to_keep_data;
-use crate::planner::likely_mistakes::unasked_upgrade::check_promotion;
-use crate::planner::likely_mistakes::unasked_upgrade::check_version_of_started;
+use crate::planner::host_readiness::delete_or_rename_data::{WhyUnverified, reason_to_keep_data};
+use crate::planner::likely_mistakes::unasked_upgrade::{check_promotion, check_version_of_started};
 use crate::planner::progress::Progress;
 
 /// An auxiliary task of a run that is not a step of the plan, such as a hook or a check.

@@ -16,10 +16,9 @@ use crate::live::drivers::Script;
 use crate::model::cluster::action::Action;
 use crate::plan::Step;
 use crate::plan::job::Job;
-use crate::planner::host_readiness::delete_or_rename_data::lacks_put_aside;
-use crate::planner::host_readiness::delete_or_rename_data::put_aside_instead_of;
-use crate::planner::host_readiness::delete_or_rename_data::reason_to_keep_data;
-use crate::planner::host_readiness::delete_or_rename_data::{ObstacleToKeeping, WhyUnverified};
+use crate::planner::host_readiness::delete_or_rename_data::{
+    ObstacleToKeeping, WhyUnverified, lacks_put_aside, put_aside_instead_of, reason_to_keep_data,
+};
 
 /// The pause between two probes for a process that is starting.
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);

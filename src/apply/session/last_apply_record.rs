@@ -19,8 +19,7 @@ use crate::model::record::last_change::LastChange;
 use crate::model::record::reviewed_scope::ReviewedScope;
 use crate::plan::outline::outline_without;
 use crate::plan::purpose::PlanPurpose;
-use crate::planner::likely_mistakes::cluster_name::other_name;
-use crate::planner::likely_mistakes::cluster_name::put_name_into;
+use crate::planner::likely_mistakes::cluster_name::{other_name, put_name_into};
 
 /// What a run knows about the cluster's record of the last apply.
 #[derive(Default)]

@@ -20,8 +20,7 @@ use crate::live::backend::{Backend, Etcd as _, HostOperations};
 use crate::model::cluster::member::Health;
 use crate::model::cluster::observation::Observation;
 use crate::model::evidence::hosts::HostSection;
-use crate::plan::provisioning::lone_records;
-use crate::plan::provisioning::{Provided, Provision};
+use crate::plan::provisioning::{Provided, Provision, lone_records};
 use crate::planner::host_readiness::tls_files::{restart_job, url_that_shows};
 
 /// How long members that have rejected each other may take to connect and elect a leader.

@@ -14,8 +14,7 @@ use crate::live::etcd::{LockAttempt, check_lock_age};
 use crate::model::cluster::member::Health;
 use crate::model::cluster::model::ClusterModel;
 use crate::model::cluster::observation::Observation;
-use crate::planner::progress::stale::disks::after_recovery;
-use crate::planner::progress::stale::disks::has_recovered;
+use crate::planner::progress::stale::disks::{after_recovery, has_recovered};
 use crate::planner::progress::stale::later_apply::apply_since;
 
 /// How long a lock may go unconfirmed before another apply may have run in the meantime. Waiting for an election never

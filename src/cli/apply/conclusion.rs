@@ -1,7 +1,6 @@
 //! The final output of `apply`: the result, or how to continue or back out.
 
-use crate::apply::ending::still_needs_replace;
-use crate::apply::ending::{ApplyEnding, ClusterAfterApply, Shortfall};
+use crate::apply::ending::{ApplyEnding, ClusterAfterApply, Shortfall, still_needs_replace};
 use crate::apply::session::aftermath::Aftermath;
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{HintCommand, HintFlag, HintSubcommand};

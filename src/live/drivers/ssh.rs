@@ -40,8 +40,7 @@ use crate::model::evidence::settings_record::SettingsBase;
 use crate::model::topology::{SshAccess, Topology};
 use crate::plan::Plan;
 use crate::plan::job::Job;
-use crate::plan::start_settings::LastCheck;
-use crate::plan::start_settings::with_reverts;
+use crate::plan::start_settings::{LastCheck, with_reverts};
 
 use host_program::HostProgramUploads;
 use login::SshLogin;

@@ -18,10 +18,10 @@ use super::metrics::{Metrics, NO_LEADER};
 use super::{Cluster, error_message, with_timeout};
 use crate::base::url::{Url, Urls};
 use crate::base::version::Version;
-use crate::live::backend::records::last_apply::apply_in;
 use crate::model::cluster::member::{MemberId, Role};
 use crate::model::cluster::observation::{LastApply, LiveMember};
 use crate::model::record::intent::LAST_APPLY_KEY;
+use crate::model::record::stored::apply_in;
 
 /// The response time within which a member counts as being on the local network.
 ///

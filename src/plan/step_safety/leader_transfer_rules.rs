@@ -10,7 +10,7 @@ use crate::plan::step_safety::next_leader::move_leader_first;
 /// Refuses to take the leader down while it could hand over leadership first. Otherwise no write succeeds until a new
 /// leader is elected.
 pub(super) fn leader_moves_first(case: &RuleContext<'_>) -> Option<Finding> {
-    let first = move_leader_first(&case.cluster, case.action, [])?;
+    let first = move_leader_first(case.cluster, case.action, [])?;
     Code::MemberIsLeader
         .refusal(format!("{} leads the cluster", case.member))
         .help(format!("first: {first}"))

@@ -214,7 +214,7 @@ pub(super) fn refusals(plan: &Plan, old_data: &[(Job, OldData)]) -> Vec<Finding>
 /// Returns the owner of the data that a job would clear, if that data is only renamed, because its member moves to
 /// another directory.
 pub(super) fn relocated_owner(job: &Job, sites: &MemberSites) -> Option<WalOwner> {
-    let is_kept = job.facts(&sites)?.keeps_old_data();
+    let is_kept = job.facts(sites)?.keeps_old_data();
     let owner = WalOwner { member: job.live.as_ref()?.id, cluster: job.cluster? };
     (job.op().clears_data() && is_kept && !job.replaces_cluster()).then_some(owner)
 }

@@ -163,7 +163,7 @@ fn files_of(entry: &MemberSpec, plan: &Plan, hosts: &MemberSites) -> Option<BTre
     };
 
     // The facts also list the files of the member that it replaces in place.
-    let facts = start.facts(&hosts)?;
+    let facts = start.facts(hosts)?;
     let model = SettingsSource::choose(entry, &plan.topology, &plan.base, hosts);
     let values = StartSettings::new(&start, facts, model.as_ref()).effective(facts);
     let admin = admin_paths(&values, &facts.supervisor).map(|(_, key)| key);

@@ -389,7 +389,7 @@ impl PreflightChecker<'_> {
             return None;
         }
 
-        let site = start.site(&self.hosts)?;
+        let site = start.site(self.hosts)?;
         let relocation = site.facts().ok()?.relocation.as_ref()?;
         if start.is_new() {
             return relocation.occupied(&site.host, &start.member);
@@ -548,13 +548,13 @@ impl PreflightChecker<'_> {
     }
 
     fn facts(&self, job: &Job) -> Result<&HostFacts, Finding> {
-        let Some(site) = job.site(&self.hosts) else {
+        let Some(site) = job.site(self.hosts) else {
             let message =
                 format!("there is no information about {} on `{}`", job.member, job.place().host);
             return Err(Code::HostNotInRecording
                 .refusal(message)
                 .help("record the hosts of this file: `etcdplan observe -f FILE --hosts`"));
         };
-        site.facts().map(|facts| job.at_own_location(&facts)).map_err(Clone::clone)
+        site.facts().map(|facts| job.at_own_location(facts)).map_err(Clone::clone)
     }
 }

@@ -150,7 +150,11 @@ mod tests {
         fn the_index_finds_the_first_overlaps_and_no_others(
             files in vec((option::of(1..4_u64), btree_set("[a-d]", 0..3)), 0..12)
         ) {
-            let identity = |(id, addresses): (Option<u64>, _)| ClusterIdentity { file: String::new(), id: id.map(ClusterId::new), addresses };
+            let identity = |(id, addresses): (Option<u64>, _)| ClusterIdentity {
+                file: String::new(),
+                id: id.map(ClusterId::new),
+                addresses,
+            };
             let all: Vec<_> = files.into_iter().map(identity).enumerate().collect();
             let mut index = ClusterIndex::new();
             for (key, identity) in &all {

@@ -70,7 +70,7 @@ pub(crate) fn in_file(
     local: &BTreeMap<MemberId, HostSettings>,
     hosts: Option<&MemberSites>,
 ) -> Vec<Finding> {
-    let is_unread = |job: &Job| hosts.is_none_or(|hosts| job.facts(&hosts).is_none());
+    let is_unread = |job: &Job| hosts.is_none_or(|hosts| job.facts(hosts).is_none());
     Job::all(plan)
         .iter()
         .filter(|job| job.op().applies_settings() && is_unread(job))

@@ -105,7 +105,7 @@ pub(crate) fn propose(
                 let is_begun = in_place || remains.half_done_restore.is_some();
                 match members[..] {
                     [first] if is_begun && draft.base.members.len() == 1 => {
-                        half_done::with_joins(draft, &roster, first, start, in_place)?
+                        restore::with_joins(draft, &roster, first, start, in_place)?
                     }
                     _ => start,
                 }

@@ -9,8 +9,7 @@ use crate::model::evidence::hosts::MemberSite;
 use crate::model::record::intent::Intent;
 use crate::model::topology::{MemberSpec, TopologyFile};
 use crate::planner::way_back::reach::{BegunStarts, ChangeReach};
-use crate::planner::way_back::way_back_from;
-use crate::planner::way_back::{StoppedChange, UndoTask, WayBack};
+use crate::planner::way_back::{StoppedChange, UndoTask, WayBack, way_back_from};
 
 impl UnfinishedWork {
     /// Returns the hints that undo the change, or an error that says why it cannot be undone. The list is empty if

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use super::{RestoreStage, UnfinishedWork, is_down};
+use super::{RestoreStage, UnfinishedWork, is_down, names_flag};
 use crate::base::finding::Finding;
-use crate::base::help::{Hint, HintCommand, HintFlag, HintMembers, HintSubcommand};
+use crate::base::help::{Hint, HintCommand, HintFlag, HintSubcommand};
 use crate::model::cluster::member::Name;
 use crate::model::cluster::observation::{LiveMember, Observation};
 use crate::model::cluster::op::Op;
@@ -182,14 +182,6 @@ impl UnfinishedWork {
             is_refused: false,
         })
     }
-}
-
-/// Builds `flag` with these member names. Returns `None` if there are no names.
-pub(super) fn names_flag(
-    flag: fn(HintMembers) -> HintFlag,
-    names: BTreeSet<Name>,
-) -> Option<HintFlag> {
-    (!names.is_empty()).then(|| flag(HintMembers::named(names)))
 }
 
 fn is_downgrade(intent: &Intent, step: RecordedStep<'_>) -> bool {

@@ -1,7 +1,6 @@
 //! How far a restore has come, and the commands that finish it or back out of it.
 
-use super::UnfinishedWork;
-use super::change::names_flag;
+use super::{UnfinishedWork, names_flag};
 use crate::base::finding::Finding;
 use crate::base::help::{Hint, HintCommand, HintFlag, HintSubcommand};
 use crate::model::cluster::member::{ClusterId, Name, Role};

@@ -1,7 +1,6 @@
 //! Reads and writes `etcdplan/last-apply`. Under an alarm, the record waits on this machine.
 
 mod noted_starts;
-mod stored;
 
 use crate::base::finding::{Code, Finding};
 use crate::base::help::HintTask;
@@ -13,9 +12,9 @@ use crate::model::evidence::unread_keys::UnreadKeys;
 use crate::model::record::Record;
 use crate::model::record::intent::LAST_APPLY_KEY;
 use crate::model::record::last_change::{ApplyOutcome, CiRun};
+use crate::model::record::stored::{self, apply_in};
 
 pub(crate) use noted_starts::{forget_begun, has_noted_starts, note_begun, note_start};
-pub(crate) use stored::{apply_in, cluster_name_in};
 
 /// Where a record has been written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -25,7 +25,7 @@ impl PreflightChecker<'_> {
         let mut findings = Vec::new();
         for live in &self.plan.base.members {
             let Some(site) = self.hosts.of_member(live.id) else { continue };
-            let jobs = || self.jobs.iter().filter(|job| job.site(&self.hosts) == Some(site));
+            let jobs = || self.jobs.iter().filter(|job| job.site(self.hosts) == Some(site));
             let facts = match site.facts() {
                 Ok(facts) => facts,
                 Err(why) => {
@@ -70,7 +70,7 @@ impl PreflightChecker<'_> {
         for live in &self.plan.base.members {
             let Some(site) = self.hosts.of_member(live.id) else { continue };
             let Ok(facts) = site.facts() else { continue };
-            if self.jobs.iter().any(|job| job.site(&self.hosts) == Some(site)) {
+            if self.jobs.iter().any(|job| job.site(self.hosts) == Some(site)) {
                 continue;
             }
 

@@ -21,7 +21,7 @@ pub(crate) fn warnings(plan: &Plan, jobs: &[Job], hosts: &MemberSites) -> Vec<Fi
     let takes_data = |job: &&Job| job.op().clears_data() || (job.starts() && job.is_new());
     let all: Vec<_> = hosts.0.iter().collect();
     let is_set_aside = |site: &&MemberSite| {
-        jobs.iter().filter(takes_data).any(|job| job.site(&hosts) == Some(site))
+        jobs.iter().filter(takes_data).any(|job| job.site(hosts) == Some(site))
             && site.may_have_own_writes(&staying, &all, &plan.base.members)
     };
 

@@ -6,8 +6,9 @@ use crate::model::evidence::hosts::{HostFacts, MemberSites};
 use crate::plan::Plan;
 use crate::plan::job::Job;
 use crate::plan::purpose::PlanPurpose;
-use crate::planner::host_readiness::delete_or_rename_data::renames_unseen_data_of;
-use crate::planner::host_readiness::delete_or_rename_data::{ObstacleToKeeping, WhyUnverified};
+use crate::planner::host_readiness::delete_or_rename_data::{
+    ObstacleToKeeping, WhyUnverified, renames_unseen_data_of,
+};
 use crate::planner::host_readiness::preflight::{PreflightChecker, moves};
 use crate::planner::host_readiness::start_obstacles::shortages_for_new_member;
 

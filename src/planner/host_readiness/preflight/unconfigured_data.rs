@@ -19,7 +19,7 @@ impl PreflightChecker<'_> {
 
         let mut refusals = Vec::new();
         for start in self.jobs.iter().filter(|job| job.starts() && is_checked(job)) {
-            let Some(site) = start.site(&self.hosts) else { continue };
+            let Some(site) = start.site(self.hosts) else { continue };
             let Ok(facts) = site.facts() else { continue };
             if facts.data.is_unconfigured() && !self.may_be_own_data(start, site, &facts.data) {
                 let remedy = rename_hints(&site.host, facts);

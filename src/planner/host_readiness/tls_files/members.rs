@@ -50,7 +50,7 @@ pub(super) fn new_members<'a>(plan: &'a Plan, hosts: &'a MemberSites) -> Vec<Mem
         plan.steps
             .iter()
             .find(|step| Some(step.number) == job.step && plan.starts_without_data(step))?;
-        let (entry, facts) = (plan.topology.member(&job.member)?, job.facts(&hosts)?);
+        let (entry, facts) = (plan.topology.member(&job.member)?, job.facts(hosts)?);
         if runs_member(hosts, &entry.name) {
             return None;
         }

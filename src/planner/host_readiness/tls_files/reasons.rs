@@ -47,7 +47,7 @@ impl ClusterTls<'_> {
         let has_expired = |it: &Certificate| {
             self.is_when(|Clocks { median, latest, .. }| it.expires < latest.min(median + window))
         };
-        let unsent: Vec<_> = issuer.intermediates().filter(|ca| !is_sent_with(&old, ca)).collect();
+        let unsent: Vec<_> = issuer.intermediates().filter(|ca| !is_sent_with(old, ca)).collect();
         let is_replaced = |sent: &Certificate| {
             unsent.iter().any(|ca| ca.is_same_ca(sent) && !has_expired(ca))
                 || (old.is_issued_by(sent) && !sent.is_same_ca(issuer))

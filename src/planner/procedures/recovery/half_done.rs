@@ -10,13 +10,6 @@ use crate::model::evidence::remains::{HalfDoneRestore, RecoveryEvidence};
 use crate::model::evidence::restored_data::RestoreMarker;
 use crate::model::topology::Topology;
 use crate::plan::Step;
-use crate::plan::diff::ChangeKind;
-use crate::planner::draft::{PlanDraft, ProposedSteps};
-use crate::planner::order::outside_the_graph::one_by_one;
-use crate::planner::procedures::new_cluster_joins::joins;
-use crate::planner::procedures::recovery::force_new_cluster;
-use crate::planner::procedures::recovery::restore::leave_out;
-use crate::planner::procedures::recovery::roster::{Roster, RosterEntry};
 
 /// A restore that is planned again. It gets the same ids, so its `restore` step finds the data in place.
 #[derive(Clone, Copy)]
@@ -50,30 +43,6 @@ pub(super) fn continued<'a>(
         (Origin::Backup { .. }, None) | (Origin::Log, Some(_)) => false,
     };
     is_same_request.then_some(ContinuedRestore { member, marker })
-}
-
-/// Adds the other entries to the `start` of a survivor that an interrupted run has already made the only member.
-pub(super) fn with_joins(
-    draft: &mut PlanDraft,
-    roster: &Roster<'_>,
-    survivor: &RosterEntry<'_>,
-    mut start: ProposedSteps,
-    in_place: bool,
-) -> Result<ProposedSteps, Vec<Finding>> {
-    let Some((spec, disk)) = survivor.spec.zip(survivor.disk) else { return Ok(start) };
-    let mut wanted = draft.topology.clone();
-    let left_out = leave_out(&mut wanted, roster.hosts, |entry| entry.name == spec.name);
-    start.warnings.extend(left_out.into_iter().map(|(_, it)| it));
-    start.warnings.extend(in_place.then(|| force_new_cluster::warning(survivor)));
-
-    for change in draft.changes.iter_mut().filter(|change| change.member != spec.name) {
-        if wanted.member(&change.member).is_some() {
-            (change.kind, change.member_id) = (ChangeKind::Add, None);
-            change.reason = "not in the cluster".into();
-        }
-    }
-    let joins = joins(&wanted, spec, disk.member, start.steps.len())?;
-    Ok(ProposedSteps { steps: one_by_one(start.steps.into_iter().chain(joins)), ..start })
 }
 
 /// Checks whether the steps would start a member on the data of an unfinished restore, instead of bringing back the old

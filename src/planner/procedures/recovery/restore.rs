@@ -131,6 +131,30 @@ pub(super) fn propose(
     Ok(ProposedSteps { purpose, steps: all, warnings, caveats })
 }
 
+/// Adds the other entries to the `start` of a survivor that an interrupted run has already made the only member.
+pub(super) fn with_joins(
+    draft: &mut PlanDraft,
+    roster: &Roster<'_>,
+    survivor: &RosterEntry<'_>,
+    mut start: ProposedSteps,
+    in_place: bool,
+) -> Result<ProposedSteps, Vec<Finding>> {
+    let Some((spec, disk)) = survivor.spec.zip(survivor.disk) else { return Ok(start) };
+    let mut wanted = draft.topology.clone();
+    let left_out = leave_out(&mut wanted, roster.hosts, |entry| entry.name == spec.name);
+    start.warnings.extend(left_out.into_iter().map(|(_, it)| it));
+    start.warnings.extend(in_place.then(|| force_new_cluster::warning(survivor)));
+
+    for change in draft.changes.iter_mut().filter(|change| change.member != spec.name) {
+        if wanted.member(&change.member).is_some() {
+            (change.kind, change.member_id) = (ChangeKind::Add, None);
+            change.reason = "not in the cluster".into();
+        }
+    }
+    let joins = joins(&wanted, spec, disk.member, start.steps.len())?;
+    Ok(ProposedSteps { steps: one_by_one(start.steps.into_iter().chain(joins)), ..start })
+}
+
 /// Returns a step that cancels the downgrade, if the recovered data still has one enabled.
 fn end_of_downgrade(remains: &RecoveryEvidence, first: &Name) -> Option<Step> {
     remains.is_downgrading().then(|| {

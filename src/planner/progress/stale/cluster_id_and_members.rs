@@ -5,8 +5,7 @@ use crate::base::help::HintTask;
 use crate::model::cluster::member::{Name, Role};
 use crate::model::cluster::model::{ClusterModel, Member};
 use crate::plan::Plan;
-use crate::planner::progress::stale::disks::has_recovered;
-use crate::planner::progress::stale::disks::{after_recovery, another_recovery};
+use crate::planner::progress::stale::disks::{after_recovery, another_recovery, has_recovered};
 
 /// Returns the index of the first step that is not done. Refuses the plan as stale if the member list is not what it
 /// expects after `done` or more steps.

@@ -9,8 +9,9 @@ use crate::plan::Step;
 use crate::plan::purpose::PlanPurpose;
 use crate::planner::progress::Progress;
 use crate::planner::progress::done::restarts::RestartTracker;
-use crate::planner::progress::stale::disks::has_recovered;
-use crate::planner::progress::stale::disks::{after_recovery, after_replaced_recovery};
+use crate::planner::progress::stale::disks::{
+    after_recovery, after_replaced_recovery, has_recovered,
+};
 
 impl Progress<'_> {
     /// Refuses a plan that has finished, or is older than the last apply, unless all its steps are done.

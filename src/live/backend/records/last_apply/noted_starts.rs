@@ -7,15 +7,14 @@ use crate::live::backend::Etcd;
 use crate::live::backend::records::deferred::{
     self, BEGUN, DeferredWrites, START_ORIGINALS, STARTS,
 };
-use crate::live::backend::records::last_apply::stored;
 use crate::model::cluster::member::{ClusterId, MemberId};
 use crate::model::cluster::observation::{LastApply, Observation};
 use crate::model::etcd_config::SettingValues;
 use crate::model::evidence::given_settings::GivenSettings;
 use crate::model::evidence::recorded_secrets::Redact as _;
 use crate::model::evidence::settings_record::{RecordedOriginals, SettingsRecord};
-use crate::model::record::Record;
 use crate::model::record::intent::Intent;
+use crate::model::record::{Record, stored};
 use crate::model::topology::MemberSpec;
 
 /// Notes the intent of a run that is about to start a member of `cluster`, whose log ends at `raft_index`.

@@ -2,9 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::live::drivers::ssh::probe::file_times::STARTUP;
-use crate::live::drivers::ssh::probe::file_times::may_be_newer_than;
-use crate::live::drivers::ssh::probe::file_times::parse_file_times;
+use crate::live::drivers::ssh::probe::file_times::{STARTUP, may_be_newer_than, parse_file_times};
 use crate::live::drivers::ssh::probe::installation::Installation;
 use crate::live::drivers::ssh::probe::inventory::HostInventory;
 use crate::live::drivers::ssh::probe::parse::RawProcess;

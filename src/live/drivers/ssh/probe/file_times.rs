@@ -3,7 +3,6 @@
 //! The modification time alone proves nothing: `cp -p`, `rsync -t` and `mv` keep it, and a link or a directory on the
 //! path can be swapped without touching the file. Each of these sets the change time of an inode, which no tool keeps.
 
-use crate::live::drivers::ssh::probe::parse::milliseconds;
 use crate::live::drivers::ssh::probe::session::ProbeAnswer;
 use crate::model::etcd_config::FileTimes;
 
@@ -53,6 +52,17 @@ impl Inode {
         let has_new_entry = self.is_directory && self.changed == self.modified;
         (!has_new_entry && directory.modified + ONE_RENAME >= self.changed).then_some(self.changed)
     }
+}
+
+/// Parses seconds with decimals into milliseconds. A `date` that does not know `%N` prints no digits for the decimals.
+pub(super) fn milliseconds(seconds: &str) -> Option<i64> {
+    let (whole, fraction) = seconds.split_once('.').unwrap_or((seconds, ""));
+    let fraction: String = fraction.chars().take_while(char::is_ascii_digit).take(3).collect();
+    whole
+        .parse::<i64>()
+        .ok()?
+        .checked_mul(1000)?
+        .checked_add(format!("{fraction:0<3}").parse().ok()?)
 }
 
 #[cfg(test)]

@@ -7,6 +7,7 @@ use crate::base::finding::Finding;
 use crate::base::url::Url;
 use crate::live::drivers::script::quote;
 use crate::live::drivers::ssh::probe::containers::{ContainerEngines, volume_folder};
+use crate::live::drivers::ssh::probe::file_times::milliseconds;
 use crate::live::drivers::ssh::probe::installation::{Installation, InstallationTemplate};
 use crate::live::drivers::ssh::probe::parse::{
     DataAndWalDirs, RawDirectory, RawProcess, UnitState,
@@ -97,7 +98,7 @@ impl<'a> HostInventory<'a> {
         }
 
         let now = parse::clock(get("time"));
-        let booted = now.zip(parse::milliseconds(get("uptime"))).map(|(now, uptime)| now - uptime);
+        let booted = now.zip(milliseconds(get("uptime"))).map(|(now, uptime)| now - uptime);
         let processes = parse::processes(answers.to(&InventoryQuestion::Databases), booted);
 
         let found_units = answers.to(&InventoryQuestion::Units);

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::live::drivers::ssh::probe::file_times::parse_file_times;
+use crate::live::drivers::ssh::probe::file_times::{milliseconds, parse_file_times};
 use crate::live::drivers::ssh::probe::session::ProbeAnswer;
 use crate::live::drivers::ssh::probe::text::decode;
 use crate::live::storage::with_log;
@@ -160,17 +160,6 @@ pub(super) fn files(answer: &ProbeAnswer) -> Vec<FetchedFile> {
 /// time is useless for checking certificates.
 pub(super) fn clock(seconds: &str) -> Option<i64> {
     milliseconds(seconds).filter(|time| (1_000_000_000_000..10_000_000_000_000).contains(time))
-}
-
-/// Parses seconds with decimals into milliseconds. A `date` that does not know `%N` prints no digits for the decimals.
-pub(super) fn milliseconds(seconds: &str) -> Option<i64> {
-    let (whole, fraction) = seconds.split_once('.').unwrap_or((seconds, ""));
-    let fraction: String = fraction.chars().take_while(char::is_ascii_digit).take(3).collect();
-    whole
-        .parse::<i64>()
-        .ok()?
-        .checked_mul(1000)?
-        .checked_add(format!("{fraction:0<3}").parse().ok()?)
 }
 
 pub(super) fn directory(answer: &ProbeAnswer, path: &str, wal_dir: Option<&str>) -> RawDirectory {

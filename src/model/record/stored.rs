@@ -61,7 +61,7 @@ pub(crate) fn cluster_name_in(value: &[u8]) -> Option<String> {
 ///
 /// A restored cluster has the key of the one that was backed up. Only the name stays with the data, so that it still
 /// protects the cluster.
-pub(super) fn parse(value: &[u8], live: &Observation) -> Result<Record, String> {
+pub(crate) fn parse(value: &[u8], live: &Observation) -> Result<Record, String> {
     let stored: StoredRecord = json::read(&String::from_utf8_lossy(value))?;
 
     // A manual restore can keep the old ids, but starts a new log.
@@ -94,7 +94,7 @@ pub(super) fn parse(value: &[u8], live: &Observation) -> Result<Record, String> 
 }
 
 /// Returns the value for a record, with the settings of only those members that still exist.
-pub(super) fn print(record: Record, live: &Observation) -> String {
+pub(crate) fn print(record: Record, live: &Observation) -> String {
     let SettingsRecord { mut given, mut originals, .. } = record.settings;
     given.0.retain(|id, _| live.member(*id).is_some());
     originals.retain(|id, key| given.contains(id, key));
@@ -132,7 +132,9 @@ mod tests {
         match stored {
             Value::Object(all) => all.iter().all(|(name, it)| has_all_of(it, &read[name])),
             Value::Array(all) => all.iter().enumerate().all(|(at, it)| has_all_of(it, &read[at])),
-            _ => stored == read || (read.is_null() && *stored == false),
+            Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {
+                stored == read || (read.is_null() && *stored == false)
+            }
         }
     }
 
