@@ -19,6 +19,7 @@ pub(crate) mod host_facts;
 pub(crate) mod host_names;
 mod host_of_job;
 mod install_hook;
+mod intent;
 pub(crate) mod job;
 pub(crate) mod joins;
 mod judge_steps;

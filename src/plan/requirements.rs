@@ -12,10 +12,8 @@ use crate::model::cluster::member::Name;
 use crate::model::evidence::comparison::Divergence;
 use crate::model::evidence::hosts::{ApiServer, MemberChanges, MemberSites};
 use crate::model::evidence::key_deletion::KeyDeletion;
-use crate::model::evidence::recorded_secrets::Redact as _;
 use crate::model::evidence::settings_record::SettingsBase;
 use crate::model::evidence::silence::Silence;
-use crate::model::record::intent::{Intent, Restarted, is_upkeep};
 use crate::model::record::pending::{BegunMove, CleanUp};
 use crate::model::topology::{
     Client, ClientFiles, Hooks, OnFailedJoin, Policy, SecretDigests, SshAccess,
@@ -170,33 +168,6 @@ pub(crate) struct RebootMethod {
 }
 
 impl Plan {
-    /// Fills in what a stored plan has in another form, or derives from its other fields.
-    pub(super) fn restore_unstored_fields(&mut self) {
-        self.limits.allow_restart_outage = self.requires.restart_outage;
-        self.limits.has_tls_section = self.topology.tls.is_some();
-        if self.requires.reboot.is_some() {
-            self.steps.iter_mut().for_each(|step| step.action.op.turn_into_reboot());
-        }
-        if let Some(tls) = &mut self.topology.tls {
-            tls.certificates.clone_from(&self.requires.ca_certificates);
-        }
-        for client in &mut self.requires.clients {
-            client.files =
-                self.requires.client_files.get(&client.name).cloned().unwrap_or_default();
-        }
-        self.topology.clients.clone_from(&self.requires.clients);
-        for entry in &mut self.topology.members {
-            entry.host.has_tls_section = self.topology.tls.is_some();
-            let listed = self.requires.listed_defaults.get(&entry.name);
-            entry.host.listed_defaults.extend(listed.into_iter().flatten().cloned());
-            let digests = self.requires.secret_digests.get(&entry.name);
-            entry.host.secret_digests.extend(digests.cloned().unwrap_or_default());
-        }
-        self.limit_topology_to_requirements();
-        self.caveats = Caveat::of_stored_plan(&self.findings);
-        self.purpose = self.requires.purpose(self);
-    }
-
     /// Gives the topology only the hooks and permissions that this plan uses. A plan stores no others, and must mean
     /// the same when it is read back.
     pub(crate) fn limit_topology_to_requirements(&mut self) {
@@ -291,66 +262,5 @@ impl Plan {
     /// confirm that the lost members are silent.
     pub(crate) const fn silence(&self) -> &Silence {
         &self.silence
-    }
-
-    /// Builds the intent that a run of this plan stores in the cluster, so that an interrupted apply can be continued.
-    pub fn intent(&self, restarted: Restarted) -> Intent {
-        let changing = self.steps.iter().filter(|step| !self.changed_settings(step).is_empty());
-        let names_settings = self.topology.members.iter().any(|entry| !entry.host.env.is_empty());
-        let renamed = self.base.members.iter().filter(|old| {
-            let name = self.name(old);
-            old.name.as_ref() != Some(&name) && self.topology.member(&name).is_some()
-        });
-
-        Intent {
-            writes_unrecorded_settings: names_settings
-                && self.settings_base().is_none()
-                && self.steps.iter().any(|step| self.may_write_named_settings(step)),
-            new_names: renamed.map(|old| (self.name(old), old.id)).collect(),
-            base: self.base.clone(),
-            divergence: self.requires.divergence.clone(),
-            topology_digest: self.topology.digest(),
-            secrets_digest: self.topology.secrets_digest(),
-            steps: self.steps.iter().map(|step| step.action.as_saved()).collect(),
-            restarted,
-            not_started: BTreeSet::new(),
-            skippable_restarts: self.skippable_restarts.clone(),
-            hashed: BTreeSet::new(),
-            snapshotted: BTreeMap::new(),
-            converted: BTreeSet::new(),
-            settings: self.settings_base().map_or_default(|base| base.given.clone().redacted()),
-            originals: self
-                .settings_base()
-                .map_or_default(|base| base.originals.clone().redacted()),
-            listeners: self.new_listeners(),
-            with_new_settings: changing.filter_map(|step| step.member_id).collect(),
-            scopes: Vec::new(),
-            reboots: self.due_reboots(),
-            replace: BTreeSet::new(),
-            ready_api_servers: BTreeSet::new(),
-            undo: None,
-            continued_recovery: None,
-            delete_keys: self.key_deletions().to_vec(),
-            removed: self.requires.clean_ups.iter().map(|it| it.removed.clone()).collect(),
-            cleaned_up: None,
-            restart: None,
-            defragmented: BTreeMap::new(),
-            until: None,
-        }
-    }
-}
-
-impl Requirements {
-    /// The purpose of a saved plan. It has no field of its own, because that would change the ids of stored plans.
-    fn purpose(&self, plan: &Plan) -> PlanPurpose {
-        let purpose = match self {
-            Self { destroy: true, .. } => PlanPurpose::Destroy,
-            Self { bootstrap: true, .. } if !plan.steps.is_empty() => PlanPurpose::Bootstrap,
-            Self { only_renews: true, .. } => PlanPurpose::Renewal,
-            Self { roll_back: true, .. } => PlanPurpose::RollBack,
-            _ if is_upkeep(plan.steps.iter().map(|step| &step.action)) => PlanPurpose::Upkeep,
-            _ => PlanPurpose::Change,
-        };
-        plan.purpose_for(purpose)
     }
 }

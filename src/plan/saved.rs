@@ -15,9 +15,12 @@ use serde::Deserialize;
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintSubcommand};
 use crate::base::json;
+use crate::model::record::intent::is_upkeep;
 use crate::plan::Plan;
+use crate::plan::caveats::Caveat;
 use crate::plan::diff::Change;
 use crate::plan::diff::pair::fits;
+use crate::plan::purpose::PlanPurpose;
 use crate::plan::requirements::Requirements;
 use crate::plan::step_safety::Limits;
 
@@ -45,6 +48,33 @@ impl Plan {
         Ok(saved.consistent(text).ok_or_else(edited)?)
     }
 
+    /// Fills in what a stored plan has in another form, or derives from its other fields.
+    fn restore_unstored_fields(&mut self) {
+        self.limits.allow_restart_outage = self.requires.restart_outage;
+        self.limits.has_tls_section = self.topology.tls.is_some();
+        if self.requires.reboot.is_some() {
+            self.steps.iter_mut().for_each(|step| step.action.op.turn_into_reboot());
+        }
+        if let Some(tls) = &mut self.topology.tls {
+            tls.certificates.clone_from(&self.requires.ca_certificates);
+        }
+        for client in &mut self.requires.clients {
+            client.files =
+                self.requires.client_files.get(&client.name).cloned().unwrap_or_default();
+        }
+        self.topology.clients.clone_from(&self.requires.clients);
+        for entry in &mut self.topology.members {
+            entry.host.has_tls_section = self.topology.tls.is_some();
+            let listed = self.requires.listed_defaults.get(&entry.name);
+            entry.host.listed_defaults.extend(listed.into_iter().flatten().cloned());
+            let digests = self.requires.secret_digests.get(&entry.name);
+            entry.host.secret_digests.extend(digests.cloned().unwrap_or_default());
+        }
+        self.limit_topology_to_requirements();
+        self.caveats = Caveat::of_stored_plan(&self.findings);
+        self.purpose = stored_purpose(self);
+    }
+
     /// Whether the plan's id is the digest of its saved content.
     ///
     /// Both the text and the parsed plan are tried, because the digest depends on the fields and their order. The text
@@ -59,6 +89,19 @@ impl Plan {
         }
         json::digest(&fields) == self.plan_id || json::is_same(text, &self.clone().with_id())
     }
+}
+
+/// The purpose of a saved plan. It has no field of its own, because that would change the ids of stored plans.
+fn stored_purpose(plan: &Plan) -> PlanPurpose {
+    let purpose = match plan.requires {
+        Requirements { destroy: true, .. } => PlanPurpose::Destroy,
+        Requirements { bootstrap: true, .. } if !plan.steps.is_empty() => PlanPurpose::Bootstrap,
+        Requirements { only_renews: true, .. } => PlanPurpose::Renewal,
+        Requirements { roll_back: true, .. } => PlanPurpose::RollBack,
+        _ if is_upkeep(plan.steps.iter().map(|step| &step.action)) => PlanPurpose::Upkeep,
+        _ => PlanPurpose::Change,
+    };
+    plan.purpose_for(purpose)
 }
 
 fn check_is_supported(text: &str) -> Result<(), Finding> {

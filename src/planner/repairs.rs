@@ -74,13 +74,8 @@ pub(super) fn may_be_down_for_its_settings(member: &LiveMember, recording: &Reco
         return false;
     }
 
-    let was_restarted = evidence.intent.as_ref().is_some_and(|intent| {
-        intent.has_restarted(member.id) || evidence.settings.has_unfinished_start(member.id)
-    });
     let has_crashed = facts_of(member, recording).is_some_and(HostFacts::has_crashed);
-    was_restarted
-        || evidence.unfinished_starts.contains_key(&member.id)
-        || (has_crashed && live.standing().has_quorum())
+    evidence.has_begun_start(member.id) || (has_crashed && live.standing().has_quorum())
 }
 
 /// The members that restart before the others, in their order: those with the unfinished change of a different file,

@@ -252,9 +252,7 @@ impl UnfinishedWork {
     fn was_working_on(&self, member: &LiveMember) -> bool {
         let next =
             self.intent().zip(self.live.as_ref()).and_then(|(it, live)| it.next_member(live));
-        next.is_some_and(|next| next.id == member.id)
-            || self.evidence.unfinished_starts.contains_key(&member.id)
-            || self.intent().is_some_and(|intent| intent.has_restarted(member.id))
+        next.is_some_and(|next| next.id == member.id) || self.evidence.has_begun_start(member.id)
     }
 
     /// Whether the apply's plan has a step without a quorum.

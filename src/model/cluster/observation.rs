@@ -393,42 +393,86 @@ impl Disturbance {
     /// Describes the disturbance and how to resolve it.
     pub fn finding(self) -> Finding {
         match self {
-            Self::NoSpace => Code::NoSpaceAlarm.refusal("the cluster is out of space")
+            Self::NoSpace => Code::NoSpaceAlarm
+                .refusal("the cluster is out of space")
                 .detail("the NOSPACE alarm is active: etcd accepts no writes")
                 .help(StockHint::FreeSpace)
-                .help(HintPremise::Goal.when("to change members before you free space").run(HintFlag::AllowOutage)),
-            Self::Corrupt => Code::CorruptAlarm.refusal("members hold different data")
-                .detail("the CORRUPT alarm is active")
-                .help(Hint::new("replace the member that the alarm names").run(HintFlag::Replace(HintMembers::NAME)))
-                .help(Hint::when("if that member has already left the cluster").say("disarm the alarm").run(HintSubcommand::Apply)),
-            Self::Inconsistent => Code::CorruptAlarm.refusal("most voters may hold corrupt data")
-                .help("find the member that differs: `etcdplan status --check-data`")
-                .help(Hint::new("`etcdctl alarm disarm`, and replace that member").run(HintFlag::Replace(HintMembers::NAME)).next())
                 .help(
-                    Hint::when("if no member has the right data").say("stop all members, and restore a backup").run(HintSubcommand::Recover.with([HintFlag::Backup("FILE".into())])),
+                    HintPremise::Goal
+                        .when("to change members before you free space")
+                        .run(HintFlag::AllowOutage),
                 ),
-            Self::Downgrade => Code::DowngradeBlocksChange.refusal("a downgrade of etcd is enabled")
-                .detail("a new member would have to be exactly one minor version lower")
-                .help(HintTask::FinishDowngrade.say("first set `cluster.version` to the older \
-                    version to finish the downgrade, or to the newer version to cancel it, and \
-                    apply only that change").asks(HintTask::ListMembers).asks(HintTask::Apply)),
-            Self::Election => Code::NoAgreedLeader.not_yet("an election is in progress")
-                .help(HintTask::Repeat.say("try again: an election takes 2 s, or longer with a \
-                    larger `--election-timeout`"))
-                .help("if the election does not end, check the members' network, clocks and \
-                    certificates"),
-            Self::ListsDiffer => Code::MemberListsDisagree.not_yet("members disagree on the member list")
-                .help("wait until they agree")
-                .help("if they keep disagreeing during an upgrade to 3.6: set `cluster.version` \
-                    back, and apply the file")
-.help(Hint::new("if a member still lists removed members after that: stop its etcd, and replace it \
-    with `--replace NAME`").changes_flags()),
-            Self::SecondCluster => Code::SplitBrain.refusal("two clusters have the same id")
-                .detail("one of the clusters was split off by `--force-new-cluster`, or was \
-                    restarted on old data")
+            Self::Corrupt => Code::CorruptAlarm
+                .refusal("members hold different data")
+                .detail("the CORRUPT alarm is active")
                 .help(
-                    "decide which cluster to keep, and permanently stop every process of the other \
-                     cluster",
+                    Hint::new("replace the member that the alarm names")
+                        .run(HintFlag::Replace(HintMembers::NAME)),
+                )
+                .help(
+                    Hint::when("if that member has already left the cluster")
+                        .say("disarm the alarm")
+                        .run(HintSubcommand::Apply),
+                ),
+            Self::Inconsistent => Code::CorruptAlarm
+                .refusal("most voters may hold corrupt data")
+                .help("find the member that differs: `etcdplan status --check-data`")
+                .help(
+                    Hint::new("`etcdctl alarm disarm`, and replace that member")
+                        .run(HintFlag::Replace(HintMembers::NAME))
+                        .next(),
+                )
+                .help(
+                    Hint::when("if no member has the right data")
+                        .say("stop all members, and restore a backup")
+                        .run(HintSubcommand::Recover.with([HintFlag::Backup("FILE".into())])),
+                ),
+            Self::Downgrade => Code::DowngradeBlocksChange
+                .refusal("a downgrade of etcd is enabled")
+                .detail("a new member would have to be exactly one minor version lower")
+                .help(
+                    HintTask::FinishDowngrade
+                        .say(
+                            "first set `cluster.version` to the older version to finish the \
+                             downgrade, or to the newer version to cancel it, and apply only that \
+                             change",
+                        )
+                        .asks(HintTask::ListMembers)
+                        .asks(HintTask::Apply),
+                ),
+            Self::Election => Code::NoAgreedLeader
+                .not_yet("an election is in progress")
+                .help(HintTask::Repeat.say(
+                    "try again: an election takes 2 s, or longer with a larger \
+                     `--election-timeout`",
+                ))
+                .help(
+                    "if the election does not end, check the members' network, clocks and \
+                     certificates",
+                ),
+            Self::ListsDiffer => Code::MemberListsDisagree
+                .not_yet("members disagree on the member list")
+                .help("wait until they agree")
+                .help(
+                    "if they keep disagreeing during an upgrade to 3.6: set \
+                     `cluster.version` back, and apply the file",
+                )
+                .help(
+                    Hint::new(
+                        "if a member still lists removed members after that: stop its etcd, and \
+                         replace it with `--replace NAME`",
+                    )
+                    .changes_flags(),
+                ),
+            Self::SecondCluster => Code::SplitBrain
+                .refusal("two clusters have the same id")
+                .detail(
+                    "one of the clusters was split off by `--force-new-cluster`, or was \
+                     restarted on old data",
+                )
+                .help(
+                    "decide which cluster to keep, and permanently stop every process of \
+                     the other cluster",
                 ),
         }
     }

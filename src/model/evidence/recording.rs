@@ -147,6 +147,14 @@ impl Evidence {
         }
     }
 
+    /// Whether an unfinished apply has begun to start this member. That start may not have happened.
+    pub(crate) fn has_begun_start(&self, member: MemberId) -> bool {
+        self.unfinished_starts.contains_key(&member)
+            || self.intent.as_ref().is_some_and(|intent| {
+                intent.has_restarted(member) || self.settings.has_unfinished_start(member)
+            })
+    }
+
     /// Returns the reboots of the unfinished apply, if there is one.
     pub(crate) fn reboots(&self) -> Reboots {
         self.intent.as_ref().map_or_default(|intent| intent.reboots.clone())
