@@ -370,7 +370,7 @@ impl ClusterAfterApply {
 
 /// Whether the cluster's status has no findings, and the plan knows of no diverged data. A plan without steps succeeds
 /// only then.
-pub(super) fn is_healthy(plan: &Plan, live: &Observation) -> bool {
+fn is_healthy(plan: &Plan, live: &Observation) -> bool {
     status(live, "").findings.is_empty() && plan.requires().divergence.is_none()
 }
 

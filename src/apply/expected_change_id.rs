@@ -35,7 +35,11 @@ pub async fn check_is_expected(
     }
 
     // Whoever can write to the cluster cannot widen a recorded scope: its id would change.
-    let unfinished = unfinished_apply(cluster).await?;
+    let unfinished = if plan.is_recovery() && plan.base.leader.is_none() {
+        last_apply::begun(cluster, &plan.base, None).or(unfinished_apply(cluster).await?)
+    } else {
+        unfinished_apply(cluster).await?
+    };
     let is_expected = |begun: &ReviewedScope| begun.id() == expected;
     // While the only voter is down for its move, only the plan has what was recorded.
     let carried = plan.requires().continues.iter().filter(|_| plan.outage_of().is_some());

@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::apply::ending::is_healthy;
 use crate::apply::expected_change_id::was_reviewed_without_hosts;
 use crate::apply::session::SessionFlags;
 use crate::apply::session::provisions::store_lone_records;
@@ -16,12 +15,12 @@ use crate::live::backend::records::last_apply;
 use crate::live::backend::{Etcd, HostOperations, Lease as _, WriteError};
 use crate::live::etcd::LockAttempt;
 use crate::live::etcd::lock::key_unavailable;
-use crate::model::cluster::observation::{Disturbance, Observation};
+use crate::model::cluster::observation::Observation;
 use crate::model::evidence::hosts::MemberSites;
 use crate::model::evidence::settings_record::SettingsBase;
 use crate::model::record::Record;
 use crate::model::record::earlier_restarts::ProcessComparison;
-use crate::model::record::intent::{Intent, LAST_APPLY_KEY};
+use crate::model::record::intent::LAST_APPLY_KEY;
 use crate::model::record::last_change::CiRun;
 use crate::plan::Plan;
 use crate::plan::caveats::Caveat;
@@ -29,6 +28,7 @@ use crate::plan::outline::outline;
 use crate::planner::drift::reverts::cleanup_jobs;
 use crate::planner::likely_mistakes::cluster_name::put_name_into;
 use crate::planner::request::PlanTask;
+use crate::report::status;
 
 const LOCK_RETRY: Duration = Duration::from_millis(500);
 
@@ -175,16 +175,15 @@ async fn record_if_healthy(
     let record =
         last_apply::read_with_intent(cluster, &plan.base).await.map_err(|it| it.message)?;
 
-    // A run succeeds in spite of an alarm that it has found, and so does its repetition.
-    let mut live = plan.base.clone();
-    let began_full = |it: &Intent| it.base.disturbances.contains_key(&Disturbance::NoSpace);
-    if plan.continues() && record.unfinished(&live).is_some_and(began_full) {
-        live.disturbances.remove(&Disturbance::NoSpace);
-    }
-    if !is_healthy(plan, &live) {
+    // A run succeeds in spite of the problems that it has found, and so does its repetition.
+    let live = &plan.base;
+    let begun = record.unfinished(live).filter(|it| plan.continues() && it.base.leader.is_some());
+    let found = begun.map_or_default(|intent| status(&intent.base, "").findings);
+    let has_new_problem = status(live, "").findings.iter().any(|it| !it.is_among(&found));
+    if has_new_problem || plan.requires().divergence.is_some() {
         return Err(None);
     }
-    if is_change && let Some(rejection) = find_rejected_write(&record, &live, cluster).await {
+    if is_change && let Some(rejection) = find_rejected_write(&record, live, cluster).await {
         return Err(Some(rejection));
     }
     Ok(record)

@@ -190,7 +190,13 @@ impl Plan {
         }
 
         let own = start.member_id.and_then(|id| live.member(id));
-        live.voters().chain(own).filter_map(|member| member.db_size).chain(on_disk(start)).max()
+        // In an outage, a new member gets the database of those that start before it.
+        let sources = self
+            .steps
+            .iter()
+            .filter(|step| step.action.member == start.action.member || self.arrives(start));
+        let answered = live.voters().chain(own).filter_map(|member| member.db_size);
+        answered.chain(sources.filter_map(on_disk)).max()
     }
 
     /// Whether a backup will take the place of the observed data.

@@ -39,6 +39,7 @@ pub(super) fn open_change(planner: Planner<'_>) -> OpenChange {
         let seen = compare_processes::with_hosts(intent, file, live, evidence, hosts);
         let remaining = intent.remaining(live, &seen);
         open.has_steps_left = !remaining.is_empty();
+        open.only_starts = intent.only_ends_outage();
         let is_backup = |op: &Op| matches!(op, Op::Backup { .. });
         // A new cluster has nothing to save.
         let is_new = intent.base.members.iter().all(|old| old.health == Health::Unstarted);
@@ -116,7 +117,7 @@ pub(super) fn require(draft: &mut PlanDraft, planner: Planner<'_>, keeps_to_revi
     draft.requires.continues = intent.map(|intent| Continuation {
         finished_steps: 0,
         scopes: intent.scopes.clone(),
-        has_backup: open.has_backup,
+        has_backup: open.has_backup || (open.only_starts && keeps_to_review),
         outage_of: open.outage_of,
         keeps_to_review,
     });

@@ -7,8 +7,8 @@ use std::collections::BTreeSet;
 use crate::model::cluster::member::Name;
 use crate::model::evidence::recording::Recording;
 use crate::model::topology::TopologyFile;
-use crate::plan::Plan;
 use crate::plan::caveats::Caveat;
+use crate::plan::{Plan, Step};
 use crate::planner::drift::on_hosts::HostComparison;
 use crate::planner::inputs::{PlanScope, Planner};
 use crate::planner::request::PlanRequest;
@@ -81,6 +81,12 @@ fn whole_plan(planner: Planner<'_>) -> Plan {
 /// Returns `None` unless the plan continues a change, leaves something out, and has something left to do.
 fn rest_of_change(planner: Planner<'_>) -> Option<Plan> {
     let members = continuation::reviewed_restarts(planner)?;
+    if planner.open?.only_starts {
+        let drift = &planner.compare_hosts();
+        let plan = planner.plan(PlanScope { drift, only_repairs: true, keeps_to_review: true });
+        let is_repair = |step: &Step| step.op().starts() && plan.is_repair(step);
+        return (plan.needs_run() && plan.steps.iter().all(is_repair)).then_some(plan);
+    }
     plan_with_drift_on(members, planner, true).or_else(|| {
         let has_optional_work =
             planner.file.tls.is_some() || !planner.open?.joined_with_old_version.is_empty();

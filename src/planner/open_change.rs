@@ -17,6 +17,8 @@ pub(crate) struct OpenChange {
     /// The members that it has added, and whose upgrade its review does not cover.
     pub joined_with_old_version: BTreeSet<MemberId>,
     pub has_steps_left: bool,
+    /// Whether that apply only starts members after an outage.
+    pub only_starts: bool,
     /// Whether that apply has saved its backup.
     pub has_backup: bool,
     /// The member whose step has suspended the quorum, as the operator has allowed.

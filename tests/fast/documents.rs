@@ -94,7 +94,7 @@ fn a_plan_that_says_what_it_does_not_do_is_refused() {
     for (from, to, code) in [
         ("192.0.2.14", "192.0.2.41", "E0413"),
         ("\"promote\"", "\"explode\"", "E0411"),
-        ("\"formatVersion\": \"2\"", "\"formatVersion\": \"3\"", "E0411"),
+        ("\"formatVersion\": \"3\"", "\"formatVersion\": \"4\"", "E0411"),
         (r#""destroy": 1"#, r#""destroy": 0"#, "E0413"),
         (r#""canLose": 1"#, r#""canLose": 9"#, "E0413"),
         (r#""applyable""#, r#""approved": true, "applyable""#, "E0413"),

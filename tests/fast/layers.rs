@@ -65,6 +65,29 @@ fn drivers_decide_nothing() {
     });
 }
 
+/// What an upper layer adds to a type is a function, so that its callers must import it.
+#[test]
+fn the_methods_of_a_type_are_in_its_own_folder() {
+    let files = files();
+    let mut foreign = Vec::new();
+    for (module, code) in &files {
+        let heads =
+            code.lines().filter(|line| line.starts_with("impl ") && !line.contains(" for "));
+        for name in heads.filter_map(|line| line.split([' ', '<']).nth(1)) {
+            let declares = |code: &String| {
+                code.split(['\n', '(', '<', '{', ';']).map(str::trim_end).any(|head| {
+                    head.ends_with(&format!("struct {name}"))
+                        || head.ends_with(&format!("enum {name}"))
+                })
+            };
+            if !files.iter().any(|(other, code)| other[0] == module[0] && declares(code)) {
+                foreign.push(format!("{name} in {}", module.join("/")));
+            }
+        }
+    }
+    assert!(foreign.is_empty(), "{foreign:#?}");
+}
+
 /// Fails if a file imports a forbidden item, or calls a forbidden method.
 fn assert_none(is_forbidden: impl Fn(&ItemPath, &ItemPath) -> bool) {
     let imports = imports()

@@ -7,6 +7,7 @@ mod effects;
 mod endings;
 mod exemptions;
 mod prepare_hook;
+mod present;
 mod provisions;
 mod reboots;
 mod rescue;
@@ -19,7 +20,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use etcdplan::internal::{
-    Action, Health, Hook, HookCall, Job, ListedMember, MemberId, Name, Plan, Provision,
+    Action, Hook, HookCall, Job, ListedMember, MemberId, Name, Plan, Provision,
 };
 use strum::Display;
 
@@ -59,6 +60,10 @@ pub enum Law {
     AdviceIsAccepted,
     /// The remedies on one screen lead to the same members, unless they are offered as alternatives.
     OneRemedy,
+    /// A new plan has the members, the alarm and the quorum that the cluster has now.
+    APlanIsForThePresent,
+    /// After an interruption at any effect, even twice, the same command ends like an uninterrupted run.
+    AnInterruptionChangesNothing,
 }
 
 /// A broken law. The text names no member, so that a shorter story can be seen to break it in the same way.
@@ -206,6 +211,10 @@ impl Judge {
         }
     }
 
+    pub const fn was_struck(&self) -> bool {
+        self.command.blow.is_some()
+    }
+
     /// Returns to a suspended command, as the `earlier` judge has left it.
     pub fn resume_command(&mut self, earlier: Self, is_overtaken: bool) {
         self.command = CommandRecord { is_overtaken, ..earlier.command };
@@ -253,27 +262,7 @@ impl Judge {
     pub fn plan_is_made(&mut self, plan: &Plan, world: &World) {
         self.command.plan_made_at = world.now;
         self.plan_ids.push(plan.plan_id.clone());
-        let Some(replica) = world.leading().filter(|_| plan.applyable) else { return };
-        let is_misshown = plan.base.members.iter().any(|member| {
-            let is_down = replica.member(member.id).is_some()
-                && world
-                    .home(replica.cluster, member.id)
-                    .is_none_or(|(_, host)| host.process.is_none());
-            let is_named = |finding: &&etcdplan::internal::Finding| {
-                finding
-                    .details
-                    .iter()
-                    .any(|line| line.as_str().contains(&format!("{} is", plan.name(member))))
-            };
-            member.health == Health::Healthy
-                && is_down
-                && !plan.findings.iter().any(|finding| is_named(&finding))
-        });
-        self.require(
-            !is_misshown,
-            Law::ThePlanIsTheWholeTruth,
-            "the plan shows a dead member as healthy",
-        );
+        self.check_is_for_the_present(plan, world);
     }
 
     pub const fn plan_is_read(&mut self, made_at: Duration) {

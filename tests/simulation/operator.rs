@@ -4,6 +4,7 @@ mod convergence;
 mod desk;
 mod handover;
 mod inputs;
+mod interruption;
 mod output;
 mod prepare_hook;
 mod recovery;
@@ -16,11 +17,12 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use etcdplan::internal::still_needs_replace;
 use etcdplan::internal::{
     Applied, ClusterId, DriftMode, Etcd, EvidenceFlags, Exit, FilePlan, FileRequest, Finding,
     HostCheck, Observation, OnFailedJoin, Plan, PlanOrigin, PlanPurpose, PlanRequest, PlanTask,
     SessionFlags, TimeSpan, Topology, TopologyFile, apply, client_for, examine, look, plan_live,
-    report_of_plan, still_needs_replace,
+    report_of_plan,
 };
 use serde_json::json;
 
@@ -51,6 +53,8 @@ pub struct Life {
     pub passes_endpoints: bool,
     /// Whether every recovery goes through a saved plan, even with [`Switch::AtOnce`].
     pub saves_recoveries: bool,
+    /// Whether an interrupted command is repeated only if it has begun on a cluster without any problem.
+    pub repeats_only_if_sound: bool,
     /// What the last command has printed.
     pub last: Option<(Command, Output)>,
     /// The last command that has acted, with its file, unless it has finished.
@@ -64,6 +68,8 @@ pub struct Life {
     review: Option<Rc<review::Review>>,
     before_edit: Option<revert::Snapshot>,
     journals: Journals,
+    /// The value of `--expect`.
+    expected_id: Option<String>,
     /// Whether `apply` ends once its plan has passed all checks.
     stops_before_steps: bool,
 }
@@ -92,6 +98,7 @@ impl Life {
             cluster_id: None,
             passes_endpoints: false,
             saves_recoveries: false,
+            repeats_only_if_sound: false,
             last: None,
             unfinished: None,
             transcript: None,
@@ -99,6 +106,7 @@ impl Life {
             review: None,
             before_edit: None,
             journals: Journals::default(),
+            expected_id: None,
             stops_before_steps: false,
         }
     }
@@ -172,11 +180,15 @@ impl Life {
             self.check_id_ignores_hosts(command);
         }
         let must_continue = mishap.is_some_and(|it| self.only_interrupts_prepare(command, it));
+        let first = mishap
+            .filter(|it| it.only_interrupts() && self.repeats_next_command())
+            .and_then(|_| self.uninterrupted(command));
         let had_no_leader = self.world.leader().is_none();
         self.judge.begin_command(&self.world);
         let could_record = self.world.takes_writes();
         let serving = self.serving_hosts();
         let (shown, output) = self.play(command, mishap);
+        let first = first.filter(|_| self.judge.was_struck());
         self.tell(|| output.describe(shown.as_deref()));
         if let Some(plan) = shown {
             self.check_leftovers(&serving, &plan, &output);
@@ -217,6 +229,9 @@ impl Life {
         self.world.pass(6 * SECOND);
         if must_continue {
             self.check_same_command_continues(command, &output);
+        }
+        if let Some(first) = first {
+            self.check_repetition(&first, None);
         }
         self.last = Some((command.clone(), output));
     }
@@ -423,7 +438,8 @@ impl Life {
             }
         });
         let cluster = Arc::new(client_for(&plan, self.client(&plan.topology, scene))?);
-        let flags = SessionFlags { lock_timeout: Some(30 * SECOND), ..SessionFlags::default() };
+        let (lock_timeout, expected_id) = (Some(30 * SECOND), self.expected_id.clone());
+        let flags = SessionFlags { lock_timeout, expected_id, ..SessionFlags::default() };
 
         scene.prompt();
         let journals = (!self.stops_before_steps).then_some(&mut self.journals);

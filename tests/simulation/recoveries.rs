@@ -18,12 +18,8 @@ fn the_same_command_continues_after_every_step_and_restores_once() {
         let recover = format!("recover --at-once --lost m2,m3 {flags}");
         for until in 1..=6 {
             let story = format!("{recover} --until {until}\n{recover}");
-            let mut printed = after_outage(&story);
-            // Once the survivor has dropped the others, a recovery only starts it.
-            if flags == "--in-place" && until == 2 {
-                assert!(printed.contains("E0534") && printed.ends_with("code 5"), "{printed}");
-                printed = after_outage(&format!("{story}\n{recover}"));
-            }
+            let printed = after_outage(&story);
+            assert!(!printed.contains("E0343"), "{printed}");
             assert!(
                 printed.contains("promote m5") && printed.ends_with("exit code 0"),
                 "{printed}"

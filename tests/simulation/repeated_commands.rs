@@ -1,6 +1,12 @@
 //! What the same command does if the cluster or the file has changed since it was interrupted.
 
+use std::rc::Rc;
+
+use etcdplan::internal::LAST_APPLY_KEY;
+
 use crate::guards::last_output;
+use crate::operator::Life;
+use crate::story::{Line, Story};
 
 const PROVIDED: &str = "cluster m1/tls m2/tls m3/tls version=3.5 heartbeat=150 driver=process policy=refresh hosts=provided";
 
@@ -26,10 +32,36 @@ fn a_member_is_replaced_only_once() {
 }
 
 #[test]
-fn no_data_is_moved_while_an_alarm_blocks_the_new_peer_urls() {
+fn under_an_alarm_a_move_is_finished_but_not_begun() {
+    let edited = "cluster m1 m2 m3 version=3.6 driver=process\nfile m1 m2 m3@13/copy version=3.6";
+    let printed = last_output(&format!("{edited}\nfill 1\napply"));
+    assert!(printed.contains("plan: \n") && printed.contains("E0330"), "{printed}");
+
+    let printed = last_output(&format!("{edited}\napply --until 1\nfill 1\napply"));
+    assert!(printed.contains("  start m3") && printed.ends_with("exit code 0"), "{printed}");
+}
+
+#[test]
+fn a_paused_recovery_in_place_ends_in_one_run() {
     let printed = last_output(
-        "cluster m1 m2 m3 version=3.6 driver=process\nfile m1 m2 m3@13/copy version=3.6\napply --until 1\nfill 1\napply",
+        "cluster m1 m2 m3 version=3.6\nvanish 2\nvanish 3\nfile m1 m4 m5 version=3.6\n\
+         recover --at-once --in-place --until 2\nrecover --at-once --in-place",
     );
-    assert!(printed.contains("E0330"), "{printed}");
-    assert!(printed.lines().all(|line| line.trim() != "moveData m3"), "{printed}");
+    assert!(printed.contains("  promote m5") && printed.ends_with("exit code 0"), "{printed}");
+}
+
+#[test]
+fn a_record_that_cannot_be_parsed_stops_a_repeated_replacement() {
+    let story: Story =
+        "cluster m1 m2 m3 version=3.6\napply --replace m3 --until 5".parse().unwrap();
+    let mut life = Life::new(&story);
+    life.live(&story.lines[0]);
+    life.world.commit(|replica| {
+        let record = Rc::make_mut(&mut replica.keys).get_mut(LAST_APPLY_KEY).unwrap();
+        *record = record.replace(r#""kind":"promote""#, r#""kind":"new""#).into();
+    });
+
+    assert!(life.status().warns_with("W0431"));
+    let Line::Run(command, _) = &story.lines[0] else { unreachable!() };
+    assert!(life.try_out(command).warns_with("E0448"));
 }

@@ -180,6 +180,12 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             ApplyRecordStatus::Written(_) | ApplyRecordStatus::Rejected if has_lock => {
                 self.record_intent().await
             }
+            // Only this machine has had the record so far.
+            ApplyRecordStatus::Inherited
+                if has_lock && self.record.read.iter().all(|it| it.finished) =>
+            {
+                self.record_intent().await
+            }
             ApplyRecordStatus::Unread
             | ApplyRecordStatus::Other
             | ApplyRecordStatus::Kept

@@ -227,6 +227,13 @@ impl Intent {
         is_upkeep(&self.steps)
     }
 
+    /// Whether the apply was planned without a leader, and only starts and stops members.
+    pub(crate) fn only_ends_outage(&self) -> bool {
+        self.base.leader.is_none()
+            && self.base.members.iter().any(|old| old.name.is_some())
+            && self.steps.iter().all(|it| it.op().starts() || matches!(it.op(), Op::Stop { .. }))
+    }
+
     /// Returns the members that the plan's steps restart.
     pub(crate) fn restarts(&self) -> BTreeSet<Name> {
         let restarts = self.steps.iter().filter(|step| step.op().restarts());

@@ -118,7 +118,7 @@ fn finished_restarts(
     let names_the_rest = done.is_empty() && named.is_subset(&starting);
     // In an outage, the flag has meant only the members that were down.
     let is_recent = !(done.is_empty() && owed.is_empty());
-    let has_ended_outage = intent.base.leader.is_none() && is_repeated && is_recent;
+    let has_ended_outage = intent.only_ends_outage() && is_repeated && is_recent;
     let done = if has_ended_outage { &done | &(named - &starting) } else { done };
     (owed.is_subset(named) && (is_repeated || names_the_rest)).then_some(done)
 }

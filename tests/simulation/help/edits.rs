@@ -165,7 +165,11 @@ impl Reader<'_> {
 
 pub(super) fn with_entry(mut file: File, peers: &Urls, clients: &Urls) -> File {
     let has_tls = peers.iter().chain(clients).all(|url| url.as_str().starts_with("https"));
-    file.members.push(Entry { has_tls, ..Entry::new(host_number(peers.first_host())) });
+    let entry = Entry { has_tls, ..Entry::new(host_number(peers.first_host())) };
+    // Two findings may ask for the same entry.
+    if !file.members.contains(&entry) {
+        file.members.push(entry);
+    }
     file
 }
 

@@ -50,7 +50,7 @@ impl<'a> Desk for SimulatedDesk<'a> {
     type Operator = Output;
 
     fn options(&self, plan: &Plan) -> Result<RunOptions, Finding> {
-        let until = self.until.filter(|until| *until <= plan.steps.len());
+        let until = self.until.filter(|until| plan.steps_until(*until).is_some());
         let mut options = RunOptions { until, ..RunOptions::from(plan) };
         options.step_timeout += 2 * self.database_opens_in;
         Ok(options)

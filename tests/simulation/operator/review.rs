@@ -10,7 +10,7 @@ use crate::laws::Exemption;
 use crate::laws::Law;
 use crate::operator::{Life, Output};
 use crate::scene::Scene;
-use crate::story::{Accident, Blow, Command, Flags, Mishap};
+use crate::story::{Command, Flags, Mishap};
 use crate::world::{DRIFTED_HEARTBEAT, HEARTBEAT, QUOTA, World, in_effect};
 
 /// A change that was shown, and the world that it was shown for.
@@ -87,7 +87,7 @@ impl Life {
             let given = review.topology.host.env.get(setting);
             let wanted = in_effect(setting, given);
             let Some((then, now)) = has(&review.world).zip(has(&self.world)) else { continue };
-            // A continued plan shows the old values from before its first run.
+            // The review has shown the recorded value, whatever the member ran with then.
             let plan = json!(review.plan);
             let shown = plan["requires"]["syncSettings"]["given"][id.to_string()][setting].as_str();
             let was_shown = shown.is_some_and(|it| in_effect(setting, Some(&it.to_owned())) == now);
@@ -116,19 +116,13 @@ impl Life {
         plan: &Plan,
         output: &Output,
     ) {
-        let is_interruption = |mishap: Mishap| {
-            matches!(
-                mishap.blow,
-                Blow::Accident(Accident::CtrlC | Accident::CtrlCTwice | Accident::Kill)
-            )
-        };
         let was_asked =
             output.findings.first().is_some_and(|why| ["E0430", "E0431"].contains(&&*why.code));
         let is_unfinished = self
             .world
             .last_apply()
             .is_some_and(|last| last["finished"] == false && last["planID"] == *plan.plan_id);
-        if !mishap.is_none_or(is_interruption)
+        if !mishap.is_none_or(Mishap::only_interrupts)
             || !(was_asked || output.exit.is_none())
             || !is_unfinished
         {

@@ -14,7 +14,7 @@ use crate::model::record::intent::LAST_APPLY_KEY;
 use crate::model::record::last_change::{ApplyOutcome, CiRun};
 use crate::model::record::stored::{self, apply_in};
 
-pub(crate) use noted_starts::{forget_begun, has_noted_starts, note_begun, note_start};
+pub(crate) use noted_starts::{begun, forget_begun, has_noted_starts, note_begun, note_start};
 
 /// Where a record has been written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,7 +62,7 @@ pub(crate) async fn read_with_intent(
 ) -> Result<Record, Finding> {
     let mut record = read(etcd, live).await;
     if record.intent.is_none() && live.leader.is_some() {
-        record.intent = noted_starts::begun(etcd, live, record.apply.as_ref());
+        record.intent = begun(etcd, live, record.apply.as_ref());
     }
     if let Some(UnreadKeys::Failed(why) | UnreadKeys::Denied(why)) = &record.unread
         && live.last_apply.as_ref().is_some_and(|last| !last.finished)

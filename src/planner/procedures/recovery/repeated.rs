@@ -26,6 +26,8 @@ pub(crate) struct RecoveredCluster {
     left_out: Vec<Finding>,
     /// The unfinished recovery that the cluster has on record.
     pub begun: Option<BegunRecovery>,
+    /// Whether an unfinished recovery only starts the members on their own data.
+    only_starts: bool,
 }
 
 impl RecoveredCluster {
@@ -60,7 +62,12 @@ impl RecoveredCluster {
         };
         let left_out = leave_out(&mut file, &remains.hosts, is_member);
         let left_out = left_out.into_iter().map(|(_, warning)| warning).collect();
-        Some(Self { file, left_out, begun })
+        Some(Self {
+            file,
+            left_out,
+            begun,
+            only_starts: intent.is_some_and(Intent::only_ends_outage),
+        })
     }
 
     /// Takes the ordinary plan for [`Self::file`], and refuses it if it does more than finish a recovery.
@@ -68,10 +75,13 @@ impl RecoveredCluster {
         let is_voter = |change: &Change| plan.live(change).is_some_and(|it| it.role == Role::Voter);
         let adds_members = plan.has_step(|op| matches!(op, Op::AddLearner { .. } | Op::Promote));
         let is_finishing = adds_members || self.begun.is_some();
+        let is_left_to_start = |change: &Change| {
+            self.only_starts && plan.live(change).is_some_and(|it| !it.health.serves())
+        };
         // The corrected file may have other settings for the members that run, or another host for a learner.
         let is_foreign = |change: &&Change| match change.kind {
             ChangeKind::Keep | ChangeKind::Add => false,
-            ChangeKind::Restart => self.begun.is_none(),
+            ChangeKind::Restart => self.begun.is_none() && !is_left_to_start(change),
             _ => !is_finishing || is_voter(change),
         };
         let foreign = plan.changes.iter().filter(is_foreign);

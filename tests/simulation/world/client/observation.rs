@@ -4,8 +4,8 @@ use crate::story::release;
 use crate::world::client::{Answer, EPOCH, no_answer};
 use crate::world::{Host, Power, Replica, SECOND, World, host_number};
 use etcdplan::internal::{
-    ClusterId, Disturbance, Finding, Health, HintTask, LAST_APPLY_KEY, LastApply, ListedMember,
-    LiveMember, MemberId, Observation, Role, Size, Version,
+    ClusterId, Disturbance, FORMAT_VERSION, Finding, Health, HintTask, LAST_APPLY_KEY, LastApply,
+    ListedMember, LiveMember, MemberId, Observation, Role, Size, Version,
 };
 use std::collections::BTreeSet;
 use std::time::{Duration, UNIX_EPOCH};
@@ -54,7 +54,7 @@ impl World {
         });
         let record = replica.keys.get(LAST_APPLY_KEY).and_then(|record| read_last_apply(record));
         let mut seen = Observation {
-            format_version: "2".to_owned(),
+            format_version: FORMAT_VERSION.to_owned(),
             observed_at: self.date(),
             cluster_id: replica.cluster,
             leader,

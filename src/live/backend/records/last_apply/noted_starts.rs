@@ -31,7 +31,7 @@ pub(crate) fn note_begun(
 }
 
 /// Returns that intent, unless the cluster has recorded an apply since. `last` is the one that it has.
-pub(super) fn begun(
+pub(crate) fn begun(
     etcd: &impl Etcd,
     live: &Observation,
     last: Option<&LastApply>,
