@@ -1,6 +1,7 @@
 //! The phases of an apply to one cluster, in order. The command line and the simulation both run this list.
 
 use std::cell::RefCell;
+use std::mem;
 use std::sync::Arc;
 
 use crate::apply::RunOptions;
@@ -15,6 +16,7 @@ use crate::base::exit_code::Exit;
 use crate::base::finding::Finding;
 use crate::base::text::Text;
 use crate::gather::remains::{DiskReading, current_loss};
+use crate::live::backend::records::pause;
 use crate::live::backend::{Backend, Etcd, HostOperations};
 use crate::model::evidence::hosts::HostSection;
 use crate::model::evidence::remains::RecoveryEvidence;
@@ -128,6 +130,18 @@ pub async fn apply<D: Desk>(
     // 3. Ask the operator.
     desk.confirm(plan, checks.cluster)?;
 
+    if let Some(until) = &mut checks.options.until {
+        let asked = mem::replace(until, pause::resolve(&*cluster, plan, *until)?);
+        if *until != asked {
+            desk.say(
+                format!(
+                    "`--until {asked}` stops where it first did, which is now after step {until}"
+                )
+                .into(),
+            );
+        }
+    }
+
     // 4. Check that the disks of a recovery are as planned, and send its files to the hosts.
     flags.hosts = checks.hosts;
     let recovery = prepare_recovery(
@@ -147,6 +161,9 @@ pub async fn apply<D: Desk>(
     };
     let end = Box::pin(run_session(plan, checks.options, &flags, &mut backend, operator)).await;
     let has_run_all_steps = end.result.is_ok();
+    if has_run_all_steps {
+        pause::forget(&**backend.etcd(), plan);
+    }
 
     // 6. Verify the result.
     desk.end_run();

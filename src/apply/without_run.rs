@@ -268,7 +268,10 @@ async fn write_unless_stale(
         return Err(Code::StalePlan.refusal("the cluster has changed since this plan was made"));
     };
 
-    let Record { mut settings, change, .. } = last_apply::read(cluster, &now).await;
+    let Record { mut settings, change, unread, .. } = last_apply::read(cluster, &now).await;
+    if let Some(refusal) = unread.and_then(|unread| unread.refusal()) {
+        return Err(refusal);
+    }
     let recorded = settings.cluster_name.clone();
     plan.update_record(&mut settings);
     put_name_into(plan, &mut settings);

@@ -145,7 +145,8 @@ impl Plan {
     /// Returns the changed settings of a step that the id covers. A recovery has none, because its id must not depend
     /// on whether the record happens to be readable during the outage.
     fn reviewed_settings(&self, step: &Step) -> Vec<ChangedSetting> {
-        if self.is_recovery() { Vec::new() } else { self.changed_settings(step) }
+        let is_its_rest = self.requires.continues.as_ref().is_some_and(|it| it.only_starts);
+        if self.is_recovery() || is_its_rest { Vec::new() } else { self.changed_settings(step) }
     }
 
     /// Describes what each start changes about its member. The topology has the new values.

@@ -6,10 +6,12 @@ use serde::{Deserialize, Serialize};
 use crate::base::json;
 use crate::model::cluster::member::{Health, MemberId};
 use crate::model::cluster::observation::{LiveMember, Observation};
+use crate::model::record::intent::Until;
 use crate::model::record::pending::{BegunMove, CleanUp};
 use crate::model::record::reviewed_scope::ReviewedScope;
-use crate::plan::Plan;
+use crate::plan::change_id::effect;
 use crate::plan::purpose::PlanPurpose;
+use crate::plan::{Plan, Step};
 
 /// The change whose rest a plan is.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -29,6 +31,9 @@ pub(crate) struct Continuation {
     /// Whether the plan leaves out the TLS files that can wait, and that `scopes` do not cover.
     #[serde(default, skip_serializing_if = "json::is_default")]
     pub keeps_to_review: bool,
+    /// Whether the plan only starts the members that a recovery has left down.
+    #[serde(default, skip_serializing_if = "json::is_default")]
+    pub only_starts: bool,
 }
 
 /// Where an earlier `--until` has meant to stop. The steps may have other numbers by now.
@@ -69,6 +74,14 @@ impl Plan {
             _ => Some(until.saturating_sub(self.finished_steps()))
                 .filter(|it| *it <= self.steps.len()),
         }
+    }
+
+    /// Returns how many of the plan's steps an earlier `--until` has allowed.
+    pub(crate) fn steps_within(&self, until: &Until) -> usize {
+        let is_allowed = |step: &&Step| effect(step).is_none_or(|it| until.effects.contains(&it));
+        // Leadership moves only for the step after it.
+        let allowed = self.steps.iter().take_while(is_allowed).filter(|it| effect(it).is_some());
+        allowed.last().map_or(0, |step| step.position)
     }
 
     /// Returns a member as it was when the plan was made, or before its removal if the plan cleans up after it.

@@ -15,7 +15,6 @@ use crate::model::record::intent::Intent;
 use crate::model::record::pending::{PendingRestart, PendingWork, RestartCause, RestartState};
 use crate::model::topology::{MemberSpec, Topology};
 use crate::plan::Step;
-use crate::plan::change_id::effect;
 use crate::plan::continuation::{Continuation, Pause};
 use crate::plan::diff::pair::kept;
 use crate::planner::draft::PlanDraft;
@@ -114,12 +113,14 @@ pub(super) fn require(draft: &mut PlanDraft, planner: Planner<'_>, keeps_to_revi
     draft.requires.moving.clone_from(&open.pending.moving);
 
     let intent = planner.recording.evidence.intent.as_ref().filter(|_| open.is_continued);
+    let only_starts = open.only_starts && keeps_to_review;
     draft.requires.continues = intent.map(|intent| Continuation {
         finished_steps: 0,
         scopes: intent.scopes.clone(),
-        has_backup: open.has_backup || (open.only_starts && keeps_to_review),
+        has_backup: open.has_backup || only_starts,
         outage_of: open.outage_of,
         keeps_to_review,
+        only_starts,
     });
 }
 
@@ -192,12 +193,5 @@ pub(super) fn number_on(draft: &mut PlanDraft, steps: &mut [Step], intent: &Inte
 pub(super) fn pause(draft: &PlanDraft, intent: &Intent) -> Option<Pause> {
     let until = intent.until.as_ref()?;
     draft.steps.iter().find(|step| intent.has_step_like(&step.action))?;
-
-    // Leadership moves only for the step after it.
-    let allowed = draft
-        .steps
-        .iter()
-        .take_while(|step| effect(step).is_none_or(|it| until.effects.contains(&it)));
-    let last = allowed.filter(|step| effect(step).is_some()).last();
-    Some(Pause { until: until.step, after_steps: last.map_or(0, |step| step.position) })
+    Some(Pause { until: until.step, after_steps: draft.steps_within(until) })
 }

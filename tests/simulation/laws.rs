@@ -258,11 +258,10 @@ impl Judge {
         }
     }
 
-    /// Judges a plan that was just made for the live cluster.
+    /// Notes a plan that was just made.
     pub fn plan_is_made(&mut self, plan: &Plan, world: &World) {
         self.command.plan_made_at = world.now;
         self.plan_ids.push(plan.plan_id.clone());
-        self.check_is_for_the_present(plan, world);
     }
 
     pub const fn plan_is_read(&mut self, made_at: Duration) {

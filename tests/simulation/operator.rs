@@ -379,7 +379,10 @@ impl Life {
             &mut Machines(scene.clone()),
         ))
         .await?;
-        scene.with(|state| state.judge.plan_is_made(&plan, &state.world));
+        scene.with(|state| {
+            state.judge.plan_is_made(&plan, &state.world);
+            state.judge.check_is_for_the_present(&plan, &state.world);
+        });
         Ok((plan, request, checked))
     }
 

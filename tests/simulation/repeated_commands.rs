@@ -53,7 +53,7 @@ fn a_paused_recovery_in_place_ends_in_one_run() {
 #[test]
 fn a_record_that_cannot_be_parsed_stops_a_repeated_replacement() {
     let story: Story =
-        "cluster m1 m2 m3 version=3.6\napply --replace m3 --until 5".parse().unwrap();
+        "cluster m1 m2 m3 version=3.6\napply --replace m3 --until 5\ngrow 1\napply --defragment m1 --allow-outage".parse().unwrap();
     let mut life = Life::new(&story);
     life.live(&story.lines[0]);
     life.world.commit(|replica| {
@@ -62,6 +62,37 @@ fn a_record_that_cannot_be_parsed_stops_a_repeated_replacement() {
     });
 
     assert!(life.status().warns_with("W0431"));
+    life.live(&story.lines[1]);
+    life.live(&story.lines[2]);
+    assert!(life.last.as_ref().unwrap().1.has_acted);
     let Line::Run(command, _) = &story.lines[0] else { unreachable!() };
     assert!(life.try_out(command).warns_with("E0448"));
+}
+
+#[test]
+fn a_repeated_pause_goes_no_further_without_a_leader() {
+    let down = "cluster m1 m2 m3 version=3.6\nbackup\ncrash 1\ncrash 2\ncrash 3";
+    let restore = |until| format!("recover --at-once --backup --until {until}");
+    let commands = (1..9).map(restore).chain(["apply --restart all --until 1".to_owned()]);
+    for command in commands {
+        let printed = last_output(&format!("{down}\n{command}\n{command}\n{command}"));
+        // A restore that has not started finds its data in place when it is repeated.
+        let may_repeat = |step: &&&str| **step == "restore" && command.ends_with("--until 4");
+        let acts = |line: &str| {
+            ["putAside", "restore", "start", "addLearner", "promote"]
+                .iter()
+                .filter(|step| !may_repeat(step))
+                .any(|step| line.starts_with(&format!("      {step} m")))
+        };
+        assert!(!printed.lines().any(acts), "{printed}");
+    }
+}
+
+#[test]
+fn the_record_of_a_restore_can_be_read_if_the_lost_id_is_unknown() {
+    let printed = last_output(
+        "cluster m1 version=3.7\nbackup\nvanish 1\nfile m2 m3 version=3.7\n\
+         recover --backup --lost m1 --until 3\napply",
+    );
+    assert!(printed.contains("promote m3") && !printed.contains("W0431"), "{printed}");
 }

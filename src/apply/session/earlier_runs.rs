@@ -56,6 +56,10 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         self.continue_review_without_hosts(&self.plan.scope());
         self.inherit_changed_members(earlier, observation);
         self.classify_record(earlier, observation);
+        // To replace a record that cannot be parsed would lift the refusal that it causes.
+        if matches!(record.unread, Some(UnreadKeys::Damaged(_))) {
+            self.record.status = ApplyRecordStatus::Kept;
+        }
         Ok(())
     }
 

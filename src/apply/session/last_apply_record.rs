@@ -66,7 +66,7 @@ pub(super) enum ApplyRecordStatus {
     /// An earlier run began this change.
     Inherited,
     /// The record belongs to an unfinished change, and is left in place so that the original command can finish that
-    /// change. This run only does upkeep, or has no steps.
+    /// change. This run only does upkeep, or has no steps. A damaged record is left in place too.
     Kept,
     /// This run wrote the record with this intent, to the cluster or, during an alarm, on this machine.
     Written(Box<Intent>),

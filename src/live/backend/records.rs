@@ -4,3 +4,4 @@ pub(crate) mod deferred;
 pub(crate) mod installs;
 pub(crate) mod last_apply;
 pub(crate) mod out_of_service;
+pub(crate) mod pause;

@@ -19,7 +19,7 @@ use crate::model::evidence::key_deletion::KeyDeletion;
 use crate::model::evidence::recorded_secrets::read_redacted;
 use crate::model::evidence::settings_record::RecordedOriginals;
 use crate::model::record::reboots::Reboots;
-use crate::model::record::reviewed_scope::ReviewedScope;
+use crate::model::record::reviewed_scope::{ReviewedScope, read_lost_id};
 use crate::model::topology::Topology;
 
 /// The key that records the last apply. Every observation reads it.
@@ -161,6 +161,7 @@ pub(crate) struct Until {
 #[serde(rename_all = "camelCase")]
 pub(crate) struct BegunRecovery {
     /// The id of the cluster that had lost its quorum.
+    #[serde(deserialize_with = "read_lost_id")]
     pub old_cluster: ClusterId,
     /// Its members.
     pub old_members: Vec<LiveMember>,

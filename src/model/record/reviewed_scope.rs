@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, de};
 
 use crate::base::json;
 use crate::base::text::sha256;
@@ -20,7 +20,7 @@ pub(crate) const CHANGE_ID_LENGTH: usize = 32;
 #[schemars(rename = "Scope")]
 pub(crate) struct ReviewedScope {
     /// The cluster that is changed. Absent for a new cluster, whose id depends on the time.
-    #[serde(rename = "clusterID")]
+    #[serde(rename = "clusterID", default, deserialize_with = "read_lost_id")]
     pub(crate) cluster: Option<ClusterId>,
     /// A digest of all that the topology file says. Its secrets count through their slow digests.
     pub(crate) file: String,
@@ -47,4 +47,15 @@ impl ReviewedScope {
             && self.min_can_lose <= rest.min_can_lose
             && self.old_values.includes(&rest.old_values)
     }
+}
+
+/// Reads the id of a cluster that was lost without a trace, which is all zeros. A topology file may not have that one.
+pub(super) fn read_lost_id<'de, D: Deserializer<'de>, T: From<ClusterId> + Default>(
+    from: D,
+) -> Result<T, D::Error> {
+    Ok(match Option::<String>::deserialize(from)? {
+        Some(text) if text == ClusterId::Unknown.to_string() => ClusterId::Unknown.into(),
+        Some(text) => text.parse::<ClusterId>().map_err(de::Error::custom)?.into(),
+        None => T::default(),
+    })
 }

@@ -63,6 +63,9 @@ pub(crate) fn cluster_name_in(value: &[u8]) -> Option<String> {
 /// protects the cluster.
 pub(crate) fn parse(value: &[u8], live: &Observation) -> Result<Record, String> {
     let stored: StoredRecord = json::read(&String::from_utf8_lossy(value))?;
+    if stored.apply.is_none() && (stored.intent.is_some() || stored.change.is_some()) {
+        return Err("it does not say which apply has written it".to_owned());
+    }
 
     // A manual restore can keep the old ids, but starts a new log.
     let indexes = live.leader.and(live.raft_index).zip(live.last_apply.as_ref());

@@ -45,10 +45,12 @@ pub(in crate::planner) fn add_notices(draft: &mut PlanDraft, planner: Planner<'_
 fn continues(plan: &Plan, open: &OpenChange, intent: &Intent, now: &Recording) -> Option<Finding> {
     let mut left_out = Vec::new();
     for member in now.live.members.iter().filter(|it| !has_own_step(plan, it)) {
-        if open.pending.started.contains(&member.id)
-            && intent.restarts().contains(&plan.name(member))
-        {
-            left_out.push(format!("{member} was restarted{}", at_start_of(member)));
+        if open.pending.started.contains(&member.id) {
+            if intent.restarts().contains(&plan.name(member)) {
+                left_out.push(format!("{member} was restarted{}", at_start_of(member)));
+            } else if open.only_starts {
+                left_out.push(format!("{member} was started{}", at_start_of(member)));
+            }
         }
         left_out.extend(
             intent
@@ -61,12 +63,19 @@ fn continues(plan: &Plan, open: &OpenChange, intent: &Intent, now: &Recording) -
         return None;
     }
 
+    if open.only_starts {
+        left_out.push(
+            "that apply only starts the members that were down, and restarts no other".into(),
+        );
+    }
+
     let done = plan.finished_steps();
     let all = done + plan.steps.len();
     let by = now
         .live
         .last_apply
         .iter()
+        .filter(|last| !last.finished)
         .map(|last| format!("that apply was started by {}", last.by.as_str()));
     let message =
         format!("this continues an apply that has not finished: {done} of {all} steps are done");

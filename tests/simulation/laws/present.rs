@@ -8,7 +8,7 @@ use crate::laws::{Judge, Law};
 use crate::world::World;
 
 impl Judge {
-    pub(super) fn check_is_for_the_present(&mut self, plan: &Plan, world: &World) {
+    pub fn check_is_for_the_present(&mut self, plan: &Plan, world: &World) {
         let is_observed = plan.base.leader.is_some()
             && matches!(plan.purpose(), PlanPurpose::Change | PlanPurpose::Upkeep);
         let replica =

@@ -15,6 +15,8 @@ use crate::world::{Host, Process, SECOND, World};
 /// What a command has left behind, by subject.
 type Ending = BTreeMap<&'static str, String>;
 
+const ON_RECORD: &str = "work on record";
+
 /// A command that has succeeded without an interruption.
 pub struct Uninterrupted {
     command: Command,
@@ -41,6 +43,9 @@ impl Life {
         let (plan, output) = twin.attempt(command, None);
         let is_change = matches!(command, Command::Apply(flags) if !flags.has(Switch::Destroy));
         let change_id = plan.as_deref().and_then(Plan::change_id).filter(|_| is_change);
+        let mut ending = ending(&twin.world);
+        // After a pause, the steps that are left may turn out to have nothing to do.
+        ending.retain(|subject, _| output.is_complete || *subject != ON_RECORD);
         // A destroy or a restore that pauses has left no cluster that could record where.
         let is_paused_outage = !output.is_complete && twin.world.leader().is_none();
         (output.exit == Some(Exit::Done) && output.has_acted && !is_paused_outage).then(|| {
@@ -48,7 +53,7 @@ impl Life {
                 command: command.clone(),
                 change_id: change_id.map(str::to_owned),
                 earlier_plans: self.judge.plan_ids.len(),
-                ending: ending(&twin.world),
+                ending,
             }
         })
     }
@@ -152,7 +157,8 @@ fn ending(world: &World) -> Ending {
     let data = |host: &Host| Some(format!("{:?}", id(host.data.as_ref()?.member)));
     let is_voter =
         |name: &&Name| members.iter().any(|it| it.1.as_ref() == Some(name) && it.2 == Role::Voter);
-    let is_open = world.last_apply().is_some_and(|last| last["finished"] == false);
+    let is_open = world.last_apply().is_some_and(|last| last["finished"] == false)
+        || world.deferred.values().any(|file| file.contains("etcdplan/begun"));
     [
         ("members", format!("{members:?}")),
         ("processes", of_hosts(&process)),
@@ -161,7 +167,7 @@ fn ending(world: &World) -> Ending {
         ("API servers", of_hosts(&|it| (it.api_server? == Pod::Stopped).then(String::new))),
         ("drained voters", format!("{:?}", Vec::from_iter(world.drained.iter().filter(is_voter)))),
         ("alarms", format!("{:?}", replica.map(|it| (it.has_alarm, it.version)))),
-        ("work on record", is_open.to_string()),
+        (ON_RECORD, is_open.to_string()),
     ]
     .into()
 }

@@ -46,7 +46,13 @@ impl Life {
         scene.with(|state| state.probed_file = self.site.refreshes().then_some(topology));
         let made =
             Box::pin(plan_recovery_or_rest(&file, seen, &request, flags, &cluster, hosts)).await?;
-        scene.with(|state| state.judge.plan_is_made(&made.plan, &state.world));
+        scene.with(|state| {
+            state.judge.plan_is_made(&made.plan, &state.world);
+            // A refused recovery describes the disks, and not a running cluster.
+            if made.plan.applyable {
+                state.judge.check_is_for_the_present(&made.plan, &state.world);
+            }
+        });
         Ok((made, disks))
     }
 
