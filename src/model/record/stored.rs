@@ -129,6 +129,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
+    use crate::model::record::intent::LAST_APPLY_KEY;
 
     /// Whether `read` has every value of `stored` that says something.
     fn has_all_of(stored: &Value, read: &Value) -> bool {
@@ -145,17 +146,15 @@ mod tests {
     fn every_released_record_is_read_whole() {
         let releases = fs::read_dir("tests/released").unwrap().map(|it| it.unwrap().path());
         let samples = releases.filter_map(|it| fs::read_dir(it.join("keys")).ok()).flatten();
-        let mut count = 0;
-        for path in samples.map(|it| it.unwrap().path()) {
-            let text = fs::read_to_string(&path).unwrap();
-            let Some(stored) = json::read::<Value>(&text).ok().filter(|it| it["by"].is_string())
-            else {
-                continue;
-            };
-            let read = json!(json::read::<StoredRecord>(&text).unwrap());
-            assert!(has_all_of(&stored, &read), "{}", path.display());
-            count += 1;
+        let first = "tests/released/f22ab59/last-apply.json".into();
+        for path in samples.map(|it| it.unwrap().path()).chain([first]) {
+            // Some samples have all of etcdplan's keys.
+            let sample = fs::read_to_string(&path).unwrap();
+            let keys: Value = json::read(&sample).unwrap();
+            let text = keys[LAST_APPLY_KEY].as_str().unwrap_or(&sample);
+
+            let read = json!(json::read::<StoredRecord>(text).unwrap());
+            assert!(has_all_of(&json::read(text).unwrap(), &read), "{}", path.display());
         }
-        assert!(count >= 15, "{count}");
     }
 }
