@@ -64,6 +64,7 @@ pub async fn plan_recovery_or_rest(
         let (plan, hosts) =
             Box::pin(plan_live(&recovered.file, &request, flags, cluster, hosts)).await?;
         recovered.check_hints_apply(&plan)?;
+        let plan = recovered.with_stopped_api_servers(plan, &recording);
         return Ok(FilePlan {
             plan: recovered.restrict(plan),
             file: recovered.file,

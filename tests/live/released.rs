@@ -208,11 +208,11 @@ fn a_learner_that_does_not_join_is_removed() {
     let good = fs::read_to_string(&file).unwrap();
     let good = good.replace("policy: {", "policy: { onFailedJoin: remove,");
     let data = &format!("sandbox/members/infra3/{}/data", desk.address(3));
-    let is_removed = |line: &str| {
+    let is_removed = |line: &str, left: &str| {
         let told = desk.run(line, 5);
         assert!(told.contains("infra3 did not join, and was removed again"), "{told}");
         assert!(told.contains("its process was stopped"), "{told}");
-        assert!(told.contains("Stopped after 0 of"), "{told}");
+        assert!(told.contains(left), "{told}");
         desk.run("plan -f sandbox/topology.yaml --detailed-exitcode", 0);
     };
 
@@ -220,7 +220,7 @@ fn a_learner_that_does_not_join_is_removed() {
     fs::write(&file, &good).unwrap();
     assert!(desk.run("plan -f sandbox/next.yaml -o plan.json", 0).contains("[W0411]"));
     let taken = TcpListener::bind((desk.address(3), 2380)).unwrap();
-    is_removed("apply plan.json --yes");
+    is_removed("apply plan.json --yes", "Stopped after 0 of");
     drop(taken);
 
     // The journal holds the plan with its requirement.
@@ -234,7 +234,7 @@ fn a_learner_that_does_not_join_is_removed() {
         &format!("name: infra3, host: {{ listenPeerURLs: [http://{}:2390] }},", desk.address(3));
     fs::write(&file, good.replace("name: infra3,", elsewhere)).unwrap();
     desk.run("apply -f sandbox/next.yaml --yes --until 1", 0);
-    is_removed("apply -f sandbox/next.yaml --yes --step-timeout 5s");
+    is_removed("apply -f sandbox/next.yaml --yes --step-timeout 5s", "adds infra3 again");
     assert!(desk.run(&format!("inspect {data}"), 0).contains("\"stopped\""));
 
     fs::remove_dir_all(desk.folder.path().join(data)).unwrap();

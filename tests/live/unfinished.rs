@@ -268,7 +268,7 @@ fn restored_data_replaces_newer_data_only_if_the_file_names_its_cluster() {
     desk.edit("topology.yaml", "topology.yaml", |file| file["cluster"]["id"] = id.into());
     assert!(told(desk, &format!("plan {FILE} --restart all"), 0).contains("W0498"));
     desk.run(&format!("recover {FILE} -o start.json"), 0);
-    assert!(told(desk, "apply start.json --yes", 5).contains("E0464"));
+    assert!(told(desk, "apply start.json --yes", 0).contains("3 voters"));
     assert!(etcdctl(&["get", "key"]).contains("older"));
 }
 

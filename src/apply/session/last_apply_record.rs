@@ -182,7 +182,9 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
             }
             // Only this machine has had the record so far.
             ApplyRecordStatus::Inherited
-                if has_lock && self.record.read.iter().all(|it| it.finished) =>
+                if has_lock
+                    && self.record.begun.is_some()
+                    && self.record.read.iter().all(|it| it.finished) =>
             {
                 self.record_intent().await
             }

@@ -158,6 +158,13 @@ pub(super) fn reservation(outcome: &ClusterAfterApply) -> Option<&'static str> {
     })
 }
 
+/// Returns the learner that this run has removed again, if an earlier one had added it. The plan lacks that step.
+fn undone_earlier_join<'p>(plan: &'p Plan, done: usize, ending: &ApplyEnding) -> Option<&'p Name> {
+    let next = plan.steps.get(done).filter(|_| ending.is_ended_by(Code::LearnerJoinFailed))?;
+    let (id, now) = (next.member_id?, &ending.aftermath.change.as_ref()?.reach.members);
+    now.iter().all(|member| member.id != id).then_some(&next.action.member)
+}
+
 /// Prints the cluster's standing, the steps that are left, and the command that continues.
 fn say_how_to_continue(
     plan: &Plan,
@@ -169,10 +176,14 @@ fn say_how_to_continue(
     let ProgressView { earlier, done, .. } = *progress;
     let (finished, all) = (earlier + done, earlier + progress.steps.len());
     let standing = state(plan, ending.aftermath.standing, "may still be running");
-    let left = if finished < all { " Left:" } else { "" };
-    console.note(format!("Stopped after {finished} of {all} steps. {standing}.{left}"));
-    for (number, step) in (earlier + 1..).zip(&progress.steps).skip(done) {
-        console.note(format!("   {number:>2}  {step}"));
+    if let Some(learner) = undone_earlier_join(plan, done, ending) {
+        console.note(format!("Stopped. {standing}. The next plan adds {learner} again."));
+    } else {
+        let left = if finished < all { " Left:" } else { "" };
+        console.note(format!("Stopped after {finished} of {all} steps. {standing}.{left}"));
+        for (number, step) in (earlier + 1..).zip(&progress.steps).skip(done) {
+            console.note(format!("   {number:>2}  {step}"));
+        }
     }
 
     // The file must have the new id by the time that the cluster no longer records the recovery as unfinished.

@@ -69,6 +69,9 @@ pub(crate) struct CleanUp {
     /// Whether its data is only renamed, because it may have keys that the cluster lacks.
     #[serde(default, skip_serializing_if = "json::is_default")]
     pub keeps_data: bool,
+    /// Whether its hash has matched another member's before its removal.
+    #[serde(default, skip_serializing_if = "json::is_default")]
+    pub is_verified: bool,
 }
 
 /// A member that was stopped for its move or has its new peer URLs, and has not started on its new host.

@@ -141,8 +141,9 @@ pub(crate) fn warnings_of_wipes(plan: &Plan) -> impl Iterator<Item = Finding> {
 fn unseen_wipes(plan: &Plan) -> impl Iterator<Item = &LiveMember> {
     let wipes = plan.steps.iter().filter(|step| step.op().deletes_data());
     let members = wipes.filter_map(|step| plan.member(step.member_id?));
+    let was_compared = |id| plan.clean_up_of(id).is_some_and(|it| it.is_verified);
     // A member without a name has never served.
-    members.filter(|member| member.name.is_some() && !member.health.may_run())
+    members.filter(move |it| it.name.is_some() && !it.health.may_run() && !was_compared(it.id))
 }
 
 /// Returns the `wipe` jobs that are known to rename their data, because their members are down.

@@ -31,7 +31,7 @@ pub(crate) fn still_pending(
 
     let remaining = intent.remaining(live, seen);
     let mut pending = PendingWork {
-        clean_ups: clean_ups(&remaining),
+        clean_ups: clean_ups(intent, &remaining),
         moving: remaining
             .iter()
             .find_map(|step| begun_move(intent, *step, &remaining, file?, live)),
@@ -90,7 +90,7 @@ pub(crate) fn behind_alarm(
     let entry =
         file.member(name).filter(|entry| !now.live.members.iter().any(|it| fits(entry, it)))?;
     let removed = LiveMember { role: entry.role, health: Health::Corrupt, ..as_member(entry, *id) };
-    Some(CleanUp { removed, is_stopped: false, keeps_data: true })
+    Some(CleanUp { removed, is_stopped: false, keeps_data: true, is_verified: false })
 }
 
 fn stalled_downgrade(
@@ -106,7 +106,7 @@ fn stalled_downgrade(
     })
 }
 
-fn clean_ups(remaining: &[RecordedStep<'_>]) -> Vec<CleanUp> {
+fn clean_ups(intent: &Intent, remaining: &[RecordedStep<'_>]) -> Vec<CleanUp> {
     let mut all = Vec::<CleanUp>::new();
     for step in remaining.iter().filter(|step| step.action.op().keeps_down()) {
         let Some(removed) = step.before.filter(|_| step.now.is_none()) else { continue };
@@ -115,7 +115,8 @@ fn clean_ups(remaining: &[RecordedStep<'_>]) -> Vec<CleanUp> {
             known.keeps_data |= keeps_data;
         } else {
             let is_stopped = !matches!(step.action.op(), Op::Stop { .. });
-            all.push(CleanUp { removed: removed.clone(), is_stopped, keeps_data });
+            let is_verified = intent.hashed.contains(&removed.id);
+            all.push(CleanUp { removed: removed.clone(), is_stopped, keeps_data, is_verified });
         }
     }
     all

@@ -10,12 +10,15 @@ use crate::model::cluster::member::{MemberId, Role};
 use crate::model::cluster::observation::Observation;
 use crate::model::cluster::op::Op;
 use crate::model::cluster::survey::{DiskState, Survey};
+use crate::model::evidence::recording::{Evidence, Recording};
 use crate::model::evidence::remains::RecoveryEvidence;
 use crate::model::record::intent::{BegunRecovery, Intent};
 use crate::model::topology::{MemberSpec, TopologyFile};
 use crate::plan::Plan;
 use crate::plan::diff::{Change, ChangeKind};
+use crate::planner::draft::PlanDraft;
 use crate::planner::draft::with_finding;
+use crate::planner::procedures::api_servers;
 use crate::planner::procedures::recovery::restore::leave_out;
 
 /// A cluster that has a quorum, and so needs at most the members that its recovery has yet to add.
@@ -68,6 +71,19 @@ impl RecoveredCluster {
             begun,
             only_starts: intent.is_some_and(Intent::only_ends_outage),
         })
+    }
+
+    /// Lets the ordinary plan start the API servers that the recovery has stopped, even if it has not read the hosts.
+    /// `surveyed` has the survey of the recovery's command.
+    pub(crate) fn with_stopped_api_servers(&self, plan: Plan, surveyed: &Recording) -> Plan {
+        if self.begun.is_none() || !plan.requires().start_api_servers.is_empty() {
+            return plan;
+        }
+        let mut draft = PlanDraft::of(plan);
+        let evidence = Evidence { hosts: draft.sites().cloned(), ..surveyed.evidence.clone() };
+        let now = Recording { live: draft.base.clone(), evidence };
+        api_servers::require_starts(&mut draft, &now);
+        draft.seal()
     }
 
     /// Takes the ordinary plan for [`Self::file`], and refuses it if it does more than finish a recovery.
