@@ -18,7 +18,12 @@ use crate::planner::draft::PlanDraft;
 pub(crate) fn add_to(draft: &mut PlanDraft, hooks: &Hooks, evidence: &Evidence) {
     let has_prepare_hook = hooks.program(Hook::Prepare).is_some();
     if has_prepare_hook || draft.topology.provisions() {
-        let starts = draft.steps.iter().filter(|step| draft.starts_without_data(step));
+        // The hook has run before a move stopped its member, and must not run on the copied data.
+        let copied = draft.requires.moving.as_ref().filter(|it| it.is_copied && has_prepare_hook);
+        let starts = draft.steps.iter().filter(|step| {
+            draft.starts_without_data(step)
+                && copied.is_none_or(|it| step.member_id != Some(it.member))
+        });
         draft.requires.prepare = starts.map(|step| step.action.member.clone()).collect();
     }
     let prepares = has_prepare_hook && !draft.requires.prepare.is_empty();
