@@ -2,7 +2,7 @@
 
 use crate::base::finding::{Code, Finding};
 use crate::live::backend::Etcd;
-use crate::live::backend::records::last_apply;
+use crate::live::backend::records::{last_apply, review};
 use crate::model::record::intent::Intent;
 use crate::model::record::reviewed_scope::ReviewedScope;
 use crate::plan::Plan;
@@ -34,26 +34,24 @@ pub async fn check_is_expected(
         return Ok(());
     }
 
-    // Whoever can write to the cluster cannot widen a recorded scope: its id would change.
-    let unfinished = if plan.is_recovery() && plan.base.leader.is_none() {
-        last_apply::begun(cluster, &plan.base, None).or(unfinished_apply(cluster).await?)
-    } else {
-        unfinished_apply(cluster).await?
-    };
-    let is_expected = |begun: &ReviewedScope| begun.id() == expected;
-    // While the only voter is down for its move, only the plan has what was recorded.
-    let carried = plan.requires().continues.iter().filter(|_| plan.outage_of().is_some());
-    let carried = carried.flat_map(|it| &it.scopes).filter(|begun| begun.covers(&scope));
-    if unfinished
-        .iter()
-        .flat_map(|intent| intent.continued_by(&scope))
-        .chain(carried)
-        .any(is_expected)
-    {
+    let noted = review::begun(cluster, plan, expected);
+    if noted.as_ref().is_some_and(|review| review.covers(plan)) {
         return Ok(());
     }
 
-    let message = if unfinished.iter().flat_map(|intent| &intent.scopes).any(is_expected) {
+    // Whoever can write to the cluster cannot widen a recorded scope: its id would change.
+    let is_expected = |begun: &ReviewedScope| begun.id() == expected;
+    let unfinished = unfinished_apply(cluster).await?;
+    let continued = unfinished.as_ref().map_or_default(|it| plan.continued_scopes(it));
+    // While the only voter is down for its move, only the plan has what was recorded.
+    let carried = plan.requires().continues.iter().filter(|_| plan.outage_of().is_some());
+    let carried = carried.flat_map(|it| &it.scopes).filter(|begun| begun.covers(&scope));
+    if continued.iter().chain(carried).any(is_expected) {
+        return Ok(());
+    }
+
+    let mut recorded = unfinished.iter().flat_map(|intent| &intent.scopes);
+    let message = if noted.is_some() || recorded.any(is_expected) {
         "the expected change was started, but this plan is not just the rest of it"
     } else {
         "this plan is not the expected change"

@@ -16,7 +16,7 @@ use crate::base::exit_code::Exit;
 use crate::base::finding::Finding;
 use crate::base::text::Text;
 use crate::gather::remains::{DiskReading, current_loss};
-use crate::live::backend::records::pause;
+use crate::live::backend::records::{pause, review};
 use crate::live::backend::{Backend, Etcd, HostOperations};
 use crate::model::evidence::hosts::HostSection;
 use crate::model::evidence::remains::RecoveryEvidence;
@@ -159,10 +159,14 @@ pub async fn apply<D: Desk>(
     let Some((mut backend, operator)) = desk.begin_run(plan, cluster, hosts)? else {
         return Ok(Applied::OnlyChecked);
     };
+    if flags.expected_id.as_deref().is_some_and(|id| plan.change_id() == Some(id)) {
+        review::note(&**backend.etcd(), plan);
+    }
     let end = Box::pin(run_session(plan, checks.options, &flags, &mut backend, operator)).await;
     let has_run_all_steps = end.result.is_ok();
     if has_run_all_steps {
         pause::forget(&**backend.etcd(), plan);
+        review::forget(&**backend.etcd(), plan);
     }
 
     // 6. Verify the result.

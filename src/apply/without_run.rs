@@ -175,10 +175,12 @@ async fn record_if_healthy(
     let record =
         last_apply::read_with_intent(cluster, &plan.base).await.map_err(|it| it.message)?;
 
-    // A run succeeds in spite of an alarm that it has found, and so does its repetition.
+    // A run succeeds in spite of the problems that it has found, and so does its repetition.
     let live = &plan.base;
     let begun = record.unfinished(live).filter(|intent| {
-        plan.continues() && intent.base.leader.is_some() && live.down().next().is_none()
+        // A new member may have the name of one that was down.
+        let was_down = |id| intent.base.down().any(|old| old == id);
+        plan.continues() && intent.base.leader.is_some() && live.down().all(was_down)
     });
     let found = begun.map_or_default(|intent| status(&intent.base, "").findings);
     let has_new_problem = status(live, "").findings.iter().any(|it| !it.is_among(&found));

@@ -6,13 +6,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::json;
 
-use crate::model::cluster::member::{MemberId, Name, Role};
+use crate::model::cluster::member::{ClusterId, MemberId, Name, Role};
 use crate::model::cluster::op::{DataLocation, Op};
 use crate::model::etcd_config::SettingName;
 use crate::model::evidence::databases::QUOTA;
 use crate::model::evidence::given_settings::{ChangedSetting, GivenSettings};
 use crate::model::evidence::hosts::TlsWrite;
 use crate::model::evidence::originals::is_placeholder;
+use crate::model::record::intent::Intent;
 use crate::model::record::last_change::{LastChange, RecordedStart};
 use crate::model::record::reviewed_scope::ReviewedScope;
 use crate::plan::caveats::Caveat;
@@ -51,14 +52,51 @@ impl Plan {
         scope
     }
 
+    /// Returns the reviewed changes of an unfinished apply that this plan merely continues.
+    pub(crate) fn continued_scopes(&self, earlier: &Intent) -> Vec<ReviewedScope> {
+        let own = self.scope();
+        let in_recovery = earlier.recovery().map(|it| self.scope_in_recovery(Some(it.old_cluster)));
+        let covers = |begun: &&ReviewedScope| {
+            in_recovery.iter().chain([&own]).any(|rest| earlier.covers(begun, rest))
+        };
+        earlier.scopes.iter().filter(covers).cloned().collect()
+    }
+
+    /// Returns the scope as the review of the recovery that this plan finishes has it. That was for the `lost` cluster,
+    /// and for members that start with whatever the file says.
+    pub(crate) fn scope_in_recovery(&self, lost: Option<ClusterId>) -> ReviewedScope {
+        let mut scope = self.scope();
+        scope.cluster = lost;
+        scope.file = self.topology.without_ids().file_digest(self.extras_digest.as_deref());
+        // A learner restarts if the recovery was killed before it could record that member's settings.
+        let is_learner = |id| self.member(id).is_some_and(|it| it.role == Role::Learner);
+        let is_first_start = |step: &&Step| {
+            matches!(step.op(), Op::Start { .. })
+                || (matches!(step.op(), Op::Restart { .. })
+                    && step.member_id.is_some_and(is_learner))
+        };
+        for start in self.steps.iter().filter(is_first_start) {
+            let own = self.effects_of_start(start);
+            scope.effects.retain(|effect| !own.contains(effect));
+        }
+        // A recovery starts each API server that it stops.
+        for name in self.requires.start_api_servers.keys() {
+            scope.effects.remove(&api_server_effect("start", name));
+            scope.effects.insert(api_server_effect("stop", name));
+        }
+        scope
+    }
+
     /// Returns what the change id covers, taking old settings only from the cluster's record. The change ids of
     /// etcdplan 0.3 cover no more than this.
     pub(crate) fn scope_by_record(&self) -> ReviewedScope {
         let steps = self.steps.iter().filter_map(effect);
+        let starts = self.steps.iter().filter(|step| step.op().starts());
+        let starts = starts.flat_map(|step| self.effects_of_start(step));
         ReviewedScope {
             cluster: (self.purpose() != PlanPurpose::Bootstrap).then_some(self.base.cluster_id),
             file: self.topology.file_digest(self.extras_digest.as_deref()),
-            effects: steps.chain(self.effects_of_starts()).chain(self.permissions()).collect(),
+            effects: steps.chain(starts).chain(self.permissions()).collect(),
             min_can_lose: self.summary.min_can_lose,
             old_values: self.old_values(),
         }
@@ -149,40 +187,36 @@ impl Plan {
         if self.is_recovery() || is_its_rest { Vec::new() } else { self.changed_settings(step) }
     }
 
-    /// Describes what each start changes about its member. The topology has the new values.
-    fn effects_of_starts(&self) -> Vec<String> {
+    /// Describes what a start changes about its member. The topology has the new values.
+    fn effects_of_start(&self, step: &Step) -> Vec<String> {
         let mut effects = Vec::new();
-        for step in self.steps.iter().filter(|step| step.op().starts()) {
-            let member = &step.action.member;
-            if let Op::Reboot { .. } = step.op() {
-                effects.push(format!(
-                    "reboot the host of {member} with {}",
-                    json!(self.reboot_program())
-                ));
-            }
+        let member = &step.action.member;
+        if let Op::Reboot { .. } = step.op() {
+            effects
+                .push(format!("reboot the host of {member} with {}", json!(self.reboot_program())));
+        }
 
-            let restored = self.restored_settings(step);
-            for setting in self.reviewed_settings(step) {
-                effects.push(setting_effect(member, &setting.key));
-                if let Some(original) = restored.get(&setting.key) {
-                    effects.push(format!("restore {} of {member} to {original}", setting.key));
-                }
+        let restored = self.restored_settings(step);
+        for setting in self.reviewed_settings(step) {
+            effects.push(setting_effect(member, &setting.key));
+            if let Some(original) = restored.get(&setting.key) {
+                effects.push(format!("restore {} of {member} to {original}", setting.key));
             }
+        }
 
-            let live = step.member_id.and_then(|id| self.member(id));
-            let started = live.filter(|live| live.name.is_some());
-            let Some((live, entry)) = started.zip(self.topology.member(member)) else { continue };
-            if live.name.as_ref() != Some(member) {
-                effects.push(format!("rename {} to {member}", live.id));
-            }
-            if live.client_urls != entry.client_urls {
-                effects.push(format!("change the client URLs {} of {member}", live.client_urls));
-            }
-            if let Some((runs, wanted)) = live.version.zip(self.topology.cluster.version)
-                && runs != wanted
-            {
-                effects.push(format!("change the version {runs} of {member}"));
-            }
+        let live = step.member_id.and_then(|id| self.member(id));
+        let started = live.filter(|live| live.name.is_some());
+        let Some((live, entry)) = started.zip(self.topology.member(member)) else { return effects };
+        if live.name.as_ref() != Some(member) {
+            effects.push(format!("rename {} to {member}", live.id));
+        }
+        if live.client_urls != entry.client_urls {
+            effects.push(format!("change the client URLs {} of {member}", live.client_urls));
+        }
+        if let Some((runs, wanted)) = live.version.zip(self.topology.cluster.version)
+            && runs != wanted
+        {
+            effects.push(format!("change the version {runs} of {member}"));
         }
         effects
     }
@@ -212,11 +246,9 @@ impl Plan {
             all.push(RUN_HOOKS.to_owned());
         }
 
-        all.extend(
-            requires.api_servers.keys().map(|name| format!("stop the API server of {name}")),
-        );
+        all.extend(requires.api_servers.keys().map(|name| api_server_effect("stop", name)));
         let parked = requires.start_api_servers.keys();
-        all.extend(parked.map(|name| format!("start the API server of {name}")));
+        all.extend(parked.map(|name| api_server_effect("start", name)));
         // What a new host gets follows from the file.
         let renewed = self.tls_writes().iter().filter(|write| !self.prepares(&write.member));
         all.extend(renewed.map(TlsWrite::effect));
@@ -260,6 +292,10 @@ pub(crate) fn effect(step: &Step) -> Option<String> {
 
 fn start_effect(member: &Name, at: &DataLocation) -> String {
     format!("start {member} at {}", json!(at))
+}
+
+fn api_server_effect(verb: &str, member: &Name) -> String {
+    format!("{verb} the API server of {member}")
 }
 
 fn setting_effect(member: &Name, key: &SettingName) -> String {

@@ -19,6 +19,11 @@ impl Plan {
         (is_restored || self.purpose == PlanPurpose::Bootstrap).then_some(id)
     }
 
+    /// The id that the cluster has at the end of the plan.
+    pub(crate) fn final_cluster(&self) -> ClusterId {
+        self.new_cluster().unwrap_or(self.base.cluster_id)
+    }
+
     /// The token from which etcd derives the ids of a bootstrap.
     pub(crate) fn bootstrap_token(&self) -> Option<String> {
         (self.purpose == PlanPurpose::Bootstrap).then(|| self.base.bootstrap_token())

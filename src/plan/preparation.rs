@@ -63,10 +63,12 @@ impl CompletedPreparations {
     }
 
     /// Records the result of [`Preparation::VerifyHashes`]. Fails if the leader's data could not be verified and would
-    /// spread to new members, because the copies would outvote the other members.
+    /// spread to new members, because the copies would outvote the other members. `before` is the cluster when
+    /// the change began.
     pub(crate) fn record_hashes(
         &mut self,
         plan: &Plan,
+        before: &Observation,
         hashes: &Verification,
         live: &Observation,
     ) -> Result<(), Finding> {
@@ -77,7 +79,7 @@ impl CompletedPreparations {
         let joined = live.members.iter().filter(|member| plan.base.member(member.id).is_none());
         let copies = adds.count().saturating_sub(joined.count());
         // One member can always be replaced, also a leader that gives no hash.
-        let grows = plan.goal().standing().voters > plan.base.standing().voters;
+        let grows = plan.goal().standing().voters > before.standing().voters;
         let spreads = copies > usize::from(!grows);
 
         // The rule book reports a difference, and etcd a missing permission.

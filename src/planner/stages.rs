@@ -248,7 +248,7 @@ impl Planner<'_> {
         }
         // A change is refused for the unread keys, or has warned that it cannot compare the settings.
         let unread = recording.evidence.unread_keys.as_ref();
-        let is_damaged = matches!(unread, Some(UnreadKeys::Damaged(_))) && !draft.is_refused();
+        let is_damaged = unread.is_some_and(UnreadKeys::is_damaged) && !draft.is_refused();
         draft.add(unread.and_then(UnreadKeys::warning).filter(|_| !is_change || is_damaged));
         draft.add(recording.evidence.certificates.warnings(&recording.live));
         for client in ListedClient::all(self.file) {

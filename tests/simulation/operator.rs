@@ -187,8 +187,12 @@ impl Life {
         self.judge.begin_command(&self.world);
         let could_record = self.world.takes_writes();
         let serving = self.serving_hosts();
+        self.expected_id = first.as_ref().and_then(|it| it.change_id.clone());
         let (shown, output) = self.play(command, mishap);
-        let first = first.filter(|_| self.judge.was_struck());
+        self.expected_id = None;
+        // A Ctrl-C during the last effect interrupts nothing.
+        let is_done = output.is_complete && output.exit == Some(Exit::Done);
+        let first = first.filter(|_| self.judge.was_struck() && !is_done);
         self.tell(|| output.describe(shown.as_deref()));
         if let Some(plan) = shown {
             self.check_leftovers(&serving, &plan, &output);

@@ -51,6 +51,18 @@ fn a_paused_recovery_in_place_ends_in_one_run() {
 }
 
 #[test]
+fn the_rest_of_a_recovery_is_not_called_another_change() {
+    let printed = last_output(
+        "cluster m1 m2 m3 version=3.6\nvanish 2\nvanish 3\nfile m1 m4 m5 version=3.6\n\
+         recover --at-once --in-place --until 4\nrecover --at-once --in-place",
+    );
+    assert!(
+        printed.contains("finishes the recovery") && !printed.contains("ends that"),
+        "{printed}"
+    );
+}
+
+#[test]
 fn a_record_that_cannot_be_parsed_stops_a_repeated_replacement() {
     let story: Story =
         "cluster m1 m2 m3 version=3.6\napply --replace m3 --until 5\ngrow 1\napply --defragment m1 --allow-outage".parse().unwrap();
@@ -67,6 +79,30 @@ fn a_record_that_cannot_be_parsed_stops_a_repeated_replacement() {
     assert!(life.last.as_ref().unwrap().1.has_acted);
     let Line::Run(command, _) = &story.lines[0] else { unreachable!() };
     assert!(life.try_out(command).warns_with("E0448"));
+}
+
+#[test]
+fn the_rest_of_a_replacement_needs_no_more_hashes_than_the_whole() {
+    let printed = last_output(
+        "cluster m1 m2 m3 version=3.6\nno-hash 1\napply --replace m2 --until 3\napply --replace m2",
+    );
+    assert!(printed.contains("  promote m2") && printed.ends_with("exit code 0"), "{printed}");
+}
+
+#[test]
+fn a_damaged_record_on_this_machine_is_reported() {
+    let story: Story =
+        "cluster m1 m2 m3 version=3.6\nfill 1\napply --restart all --until 1".parse().unwrap();
+    let mut life = Life::new(&story);
+    for line in &story.lines {
+        life.live(line);
+    }
+    assert_eq!(life.world.deferred.len(), 1);
+    for file in life.world.deferred.values_mut() {
+        *file = file[..file.len() / 2].into();
+    }
+
+    assert!(life.status().warns_with("W0431"));
 }
 
 #[test]

@@ -57,7 +57,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         self.inherit_changed_members(earlier, observation);
         self.classify_record(earlier, observation);
         // To replace a record that cannot be parsed would lift the refusal that it causes.
-        if matches!(record.unread, Some(UnreadKeys::Damaged(_))) {
+        if record.unread.as_ref().is_some_and(UnreadKeys::is_damaged) {
             self.record.status = ApplyRecordStatus::Kept;
         }
         Ok(())
@@ -93,8 +93,8 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         self.auxiliary.skips.required = earlier.required_restarts(&plan.topology);
         self.record.earlier_until.clone_from(&earlier.until);
         let scope = plan.scope();
-        let begun = earlier.continued_by(&scope).filter(|begun| **begun != scope);
-        self.record.continued = begun.cloned().collect();
+        self.record.continued = plan.continued_scopes(earlier);
+        self.record.continued.retain(|begun| *begun != scope);
     }
 
     /// Lets this run confirm the settings of a join, if the earlier one was killed before it could.
@@ -142,9 +142,10 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         let is_restart = |it: &Intent| it.steps.last().is_some_and(|it| it.op().restarts());
         let ends_restart =
             only_starts && observation.members.len() == 1 && earlier.is_some_and(is_restart);
-        // A hook is all that was left of the apply.
-        let ends_with_hook = plan.steps.is_empty()
-            && earlier.is_some_and(|it| it.is_for(&plan.topology) && !it.is_upkeep());
+        // A hook or an API server is all that was left of the apply. A recovery's file had other ids.
+        let is_own = |it: &Intent| it.is_for(&plan.topology) || it.recovery().is_some();
+        let ends_with_hook =
+            plan.steps.is_empty() && earlier.is_some_and(|it| is_own(it) && !it.is_upkeep());
         let ends_reboots =
             plan.reboots_hosts() && earlier.is_some_and(|it| !it.reboots.0.is_empty());
 

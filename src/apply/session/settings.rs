@@ -103,7 +103,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         if observation.leader.is_none() && plan.purpose() != PlanPurpose::Change {
             let known = observation.last_apply.as_ref().map(|last| last.raft_index);
             let index = self.flags.disks.last_index.max(known);
-            last_apply::note_begun(&*self.etcd, plan.goal().id, index, self.intent())?;
+            last_apply::note_begun(&*self.etcd, plan.final_cluster(), index, self.intent())?;
         }
 
         let mut originals = SettingValues::new();

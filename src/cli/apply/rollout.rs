@@ -433,6 +433,5 @@ impl SurveyedCluster {
 
 /// Returns the ids of the interrupted changes that a plan continues.
 fn continued_changes(plan: &Plan, intent: Option<&Intent>) -> Vec<String> {
-    let scope = plan.scope();
-    intent.iter().flat_map(|it| it.continued_by(&scope)).map(ReviewedScope::id).collect()
+    intent.map_or_default(|it| plan.continued_scopes(it)).iter().map(ReviewedScope::id).collect()
 }

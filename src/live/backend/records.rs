@@ -5,3 +5,4 @@ pub(crate) mod installs;
 pub(crate) mod last_apply;
 pub(crate) mod out_of_service;
 pub(crate) mod pause;
+pub(crate) mod review;

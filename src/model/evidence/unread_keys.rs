@@ -14,6 +14,8 @@ const ADD_ROLE: &str = "if that user has no role, add one first: `etcdctl role a
 const IF_NEWER: &str = "if a newer etcdplan has written it, use that version";
 const IF_DAMAGED: &str =
     "otherwise delete it while no apply is running: `etcdctl del etcdplan/last-apply`";
+const IF_DAMAGED_LOCALLY: &str =
+    "otherwise delete that file while no apply is running. It is beside the cluster's journals";
 
 /// Why the keys below `etcdplan/` could not be read.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -25,12 +27,18 @@ pub(crate) enum UnreadKeys {
     Failed(Text),
     /// The value of `etcdplan/last-apply` cannot be parsed. Holds the parser's message.
     Damaged(Text),
+    /// The records that wait on this machine cannot be parsed. Holds the parser's message.
+    DamagedLocally(Text),
     /// Nobody has tried. The plan only checks a hint, or reproduces one that an early release saved.
     #[serde(skip)]
     NotAsked,
 }
 
 impl UnreadKeys {
+    pub(crate) const fn is_damaged(&self) -> bool {
+        matches!(self, Self::Damaged(_) | Self::DamagedLocally(_))
+    }
+
     /// Returns a warning if the user lacks permission, or the record is damaged. Most other failures are temporary, or
     /// show in the health of the members.
     pub(crate) fn warning(&self) -> Option<Finding> {
@@ -38,7 +46,9 @@ impl UnreadKeys {
             Self::Denied(_) => {
                 (Code::RecordsPermissionDenied, "this user may not read the keys under `etcdplan/`")
             }
-            Self::Damaged(_) => (Code::RecordIsDamaged, "the record of the last apply is damaged"),
+            Self::Damaged(_) | Self::DamagedLocally(_) => {
+                (Code::RecordIsDamaged, "the record of the last apply is damaged")
+            }
             Self::Failed(_) | Self::NotAsked => return None,
         };
         self.explain(code.warning(format!("{what}, so an unfinished apply goes unnoticed")))
@@ -61,6 +71,10 @@ impl UnreadKeys {
                 .detail(format!("`etcdplan/last-apply` is damaged: {}", why.as_str()))
                 .help(IF_NEWER)
                 .help(IF_DAMAGED),
+            Self::DamagedLocally(why) => finding
+                .detail(format!("`deferred.json` on this machine is damaged: {}", why.as_str()))
+                .help(IF_NEWER)
+                .help(IF_DAMAGED_LOCALLY),
             Self::NotAsked => return None,
         })
     }

@@ -46,7 +46,7 @@ impl Intent {
     ) -> BTreeSet<MemberId> {
         let (mut finished, mut is_work_left) = (BTreeSet::new(), false);
         for step in self.steps.iter().filter(|step| !step.op().is_upkeep()) {
-            let member = self.restarted_member(step, live);
+            let member = step.op().restarts().then(|| self.with_member(step, live).now).flatten();
             match member.filter(|now| self.completes(step, now, seen, plain)) {
                 Some(now) => _ = finished.insert(now.id),
                 None => is_work_left = true,
@@ -79,17 +79,6 @@ impl Intent {
     /// Whether the member's restart writes settings, so that a new process alone does not complete it.
     pub(crate) fn writes_settings_of(&self, member: MemberId) -> bool {
         self.writes_unrecorded_settings || self.with_new_settings.contains(&member)
-    }
-
-    /// The live member that a step restarts. Releases before 0.6 do not record the new name of a renamed member.
-    fn restarted_member<'a>(&self, step: &Action, live: &'a Observation) -> Option<&'a LiveMember> {
-        if !step.op().restarts() {
-            return None;
-        }
-        match self.old_member(&step.member) {
-            Some(old) => live.member(old.id),
-            None => live.members.iter().find(|it| it.name.as_ref() == Some(&step.member)),
-        }
     }
 
     fn completes(

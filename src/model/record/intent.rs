@@ -298,18 +298,12 @@ impl Intent {
             || self.reboots.has_begun(member)
     }
 
-    /// Returns the reviewed changes of this unfinished apply that a new plan merely continues. `rest` is the new plan's
-    /// scope.
-    pub(crate) fn continued_by(
-        &self,
-        rest: &ReviewedScope,
-    ) -> impl Iterator<Item = &ReviewedScope> {
-        self.scopes.iter().filter(move |begun| {
-            // etcdplan 0.2 has the old values only in the intent.
-            let old_values =
-                if begun.old_values.0.is_empty() { &self.settings } else { &begun.old_values };
-            ReviewedScope { old_values: old_values.clone(), ..(*begun).clone() }.covers(rest)
-        })
+    /// Whether one of this apply's scopes covers the scope of a new plan.
+    pub(crate) fn covers(&self, begun: &ReviewedScope, rest: &ReviewedScope) -> bool {
+        // etcdplan 0.2 has the old values only in the intent.
+        let old_values =
+            if begun.old_values.0.is_empty() { &self.settings } else { &begun.old_values };
+        ReviewedScope { old_values: old_values.clone(), ..begun.clone() }.covers(rest)
     }
 
     /// Whether the apply was planned from this topology, with the same secrets.

@@ -41,10 +41,12 @@ impl ReviewedScope {
 
     /// Whether approving this change also approves `rest`, because `rest` does nothing more and is at least as safe.
     pub(crate) fn covers(&self, rest: &Self) -> bool {
-        (self.cluster.is_none() || self.cluster == rest.cluster)
+        let is_as_safe = (self.cluster.is_none() || self.cluster == rest.cluster)
+            && self.min_can_lose <= rest.min_can_lose;
+        // If no member has answered, the review knows neither the cluster's id nor its voters.
+        (is_as_safe || self.cluster == Some(ClusterId::Unknown))
             && self.file == rest.file
             && self.effects.is_superset(&rest.effects)
-            && self.min_can_lose <= rest.min_can_lose
             && self.old_values.includes(&rest.old_values)
     }
 }

@@ -117,6 +117,14 @@ impl Topology {
         }
     }
 
+    /// Returns this topology for any cluster and any members.
+    pub(crate) fn without_ids(&self) -> Self {
+        let mut any = self.clone();
+        any.cluster.id = None;
+        any.members.iter_mut().for_each(|member| member.id = None);
+        any
+    }
+
     /// Returns a digest of the secrets' digests, or `None` if there are no secrets.
     pub(crate) fn secrets_digest(&self) -> Option<String> {
         let digests = self.secret_digests();

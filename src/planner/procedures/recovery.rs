@@ -66,8 +66,7 @@ pub(crate) fn propose(
     let may_roll_back = draft.limits.allow_outage;
 
     // The ids in the file are those of the lost cluster and its members.
-    draft.topology.cluster.id = None;
-    draft.topology.members.iter_mut().for_each(|member| member.id = None);
+    draft.topology = topology.without_ids();
     // The quorum is already lost, or the operator has agreed to end it.
     draft.limits = Limits { allow_outage: true, min_can_lose: None, ..draft.limits };
 

@@ -110,7 +110,8 @@ fn serves_as_voter(number: u8, world: &World) -> bool {
 fn pauses(plan: &Plan, host: &str) -> bool {
     let shown =
         anstream::adapter::strip_str(&text(&report_of_plan(plan), Depth::Normal)).to_string();
-    shown
-        .lines()
-        .any(|line| line.replace('`', "").ends_with(&format!("starts the API server on {host}")))
+    let shown = shown.to_lowercase();
+    let starts = ["starts the api server on ", "starts the kubernetes api server on "];
+    let lists = shown.lines().filter_map(|line| starts.iter().find_map(|it| line.split_once(it)));
+    lists.flat_map(|(_, hosts)| hosts.split(", ")).any(|it| it.trim_matches(['`', '.']) == host)
 }

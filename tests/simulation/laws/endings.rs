@@ -103,7 +103,8 @@ impl Judge {
         done(!is_new_alarm, "there is a new alarm");
         let all_serve =
             replica.members.iter().all(|member| world.serves(replica.cluster, member.id));
-        done(all_serve || !plan.steps.is_empty(), "a member is down, and nothing was planned");
+        let has_steps = plan.finished_steps() + plan.steps.len() > 0;
+        done(all_serve || has_steps, "a member is down, and the change has no step");
         for (member, host) in members(world) {
             let Some(name) = member.name.as_ref().filter(|_| host.leader().is_some()) else {
                 continue;

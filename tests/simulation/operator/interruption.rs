@@ -20,7 +20,7 @@ const ON_RECORD: &str = "work on record";
 /// A command that has succeeded without an interruption.
 pub struct Uninterrupted {
     command: Command,
-    change_id: Option<String>,
+    pub(super) change_id: Option<String>,
     /// How many plans were made before it.
     earlier_plans: usize,
     ending: Ending,
@@ -41,20 +41,15 @@ impl Life {
         };
         let mut twin = plans.then(|| Self { transcript: None, ..self.clone() })?;
         let (plan, output) = twin.attempt(command, None);
-        let is_change = matches!(command, Command::Apply(flags) if !flags.has(Switch::Destroy));
-        let change_id = plan.as_deref().and_then(Plan::change_id).filter(|_| is_change);
+        let change_id = plan.as_deref().and_then(Plan::change_id);
         let mut ending = ending(&twin.world);
         // After a pause, the steps that are left may turn out to have nothing to do.
         ending.retain(|subject, _| output.is_complete || *subject != ON_RECORD);
-        // A destroy or a restore that pauses has left no cluster that could record where.
-        let is_paused_outage = !output.is_complete && twin.world.leader().is_none();
-        (output.exit == Some(Exit::Done) && output.has_acted && !is_paused_outage).then(|| {
-            Uninterrupted {
-                command: command.clone(),
-                change_id: change_id.map(str::to_owned),
-                earlier_plans: self.judge.plan_ids.len(),
-                ending,
-            }
+        (output.exit == Some(Exit::Done) && output.has_acted).then(|| Uninterrupted {
+            command: command.clone(),
+            change_id: change_id.map(str::to_owned),
+            earlier_plans: self.judge.plan_ids.len(),
+            ending,
         })
     }
 
@@ -86,9 +81,10 @@ impl Life {
                 exit = Some(Exit::Done);
                 break;
             }
-            exit = copy.attempt(&first.command, mishap).1.exit;
+            let output = copy.attempt(&first.command, mishap).1;
+            exit = output.exit;
             has_struck |= copy.judge.was_struck();
-            if !copy.judge.was_struck() {
+            if !copy.judge.was_struck() || (output.is_complete && exit == Some(Exit::Done)) {
                 break;
             }
         }
@@ -157,8 +153,9 @@ fn ending(world: &World) -> Ending {
     let data = |host: &Host| Some(format!("{:?}", id(host.data.as_ref()?.member)));
     let is_voter =
         |name: &&Name| members.iter().any(|it| it.1.as_ref() == Some(name) && it.2 == Role::Voter);
+    let noted = replica.and_then(|it| world.deferred.get(&it.cluster));
     let is_open = world.last_apply().is_some_and(|last| last["finished"] == false)
-        || world.deferred.values().any(|file| file.contains("etcdplan/begun"));
+        || noted.is_some_and(|file| file.contains("etcdplan/begun"));
     [
         ("members", format!("{members:?}")),
         ("processes", of_hosts(&process)),

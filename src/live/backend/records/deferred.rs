@@ -42,14 +42,21 @@ struct DeferredWrite {
 }
 
 impl DeferredWrites {
-    /// Reads a cluster's deferred writes, and skips those that are ahead of its raft log.
+    /// Like [`Self::parse`]. A damaged file has none, and the reader of the last apply reports it.
     pub(crate) fn load(etcd: &impl Etcd, observation: &Observation) -> Self {
-        let text = etcd.read_deferred(observation.cluster_id);
-        let mut all: Self = text.and_then(|text| json::read(&text).ok()).unwrap_or_default();
+        Self::parse(etcd, observation).unwrap_or_default()
+    }
+
+    /// Reads a cluster's deferred writes, and skips those that are ahead of its raft log.
+    pub(super) fn parse(etcd: &impl Etcd, observation: &Observation) -> Result<Self, String> {
+        let Some(text) = etcd.read_deferred(observation.cluster_id) else {
+            return Ok(Self::default());
+        };
+        let mut all: Self = json::read(&text)?;
         all.0.retain(|_, write| {
             observation.leader.is_none() || write.raft_index <= observation.raft_index
         });
-        all
+        Ok(all)
     }
 
     /// Returns the keys that are yet to be written to the cluster.

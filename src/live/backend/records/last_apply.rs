@@ -37,7 +37,10 @@ pub(crate) async fn read(etcd: &impl Etcd, live: &Observation) -> Record {
         Err(why) if is_auth_error(&why) => return unread(UnreadKeys::Denied(why.into())),
         Err(why) => return unread(UnreadKeys::Failed(why.into())),
     };
-    let deferred = DeferredWrites::load(etcd, live);
+    let deferred = match DeferredWrites::parse(etcd, live) {
+        Ok(deferred) => deferred,
+        Err(why) => return unread(UnreadKeys::DamagedLocally(why.into())),
+    };
     let waiting = deferred.value(LAST_APPLY_KEY, present.as_deref()).map(str::as_bytes);
     let Some(newest) = waiting.or(present.as_deref()) else { return Record::default() };
     let mut record = match stored::parse(newest, live) {

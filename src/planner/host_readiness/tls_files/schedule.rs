@@ -86,10 +86,22 @@ impl Schedule<'_> {
                 let is_lost = write
                     .authorities()
                     .is_none_or(|it| it.drops.is_empty() && is_absent(hosts, write));
-                self.is_whole() || (is_lost && is_started)
+                self.is_whole()
+                    || (is_lost && is_started)
+                    || (write.authorities().is_some() && self.successor_would_lag(member))
             }
             Some(_) => self.is_whole() || (!is_repair(plan) && self.are_all_read()),
         }
+    }
+
+    /// Whether a new member takes this one's place and files, and only those lack the file's CAs. It must accept what
+    /// its peers accept.
+    fn successor_would_lag(self, member: &MemberTls<'_>) -> bool {
+        let Self { plan, cluster, .. } = self;
+        let mut peers = cluster.members.iter().filter(|it| it.name() != member.name()).peekable();
+        plan.steps_of(member.name()).any(|step| plan.starts_without_data(step))
+            && peers.peek().is_some()
+            && peers.all(|peer| cluster.ca_writes(peer).is_empty())
     }
 
     /// Whether every member is healthy, and its host was read.

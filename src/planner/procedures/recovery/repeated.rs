@@ -17,7 +17,6 @@ use crate::model::topology::{MemberSpec, TopologyFile};
 use crate::plan::Plan;
 use crate::plan::diff::{Change, ChangeKind};
 use crate::planner::draft::PlanDraft;
-use crate::planner::draft::with_finding;
 use crate::planner::procedures::api_servers;
 use crate::planner::procedures::recovery::restore::leave_out;
 
@@ -106,13 +105,22 @@ impl RecoveredCluster {
 
         // A plan without steps would say that the cluster has the members of the file.
         let only_leaves_out = !plan.needs_run() && !self.left_out.is_empty();
-        let verdict = if foreign.is_empty() && !only_leaves_out {
+        let mut draft = PlanDraft::of(plan);
+        let verdict = if !foreign.is_empty() || only_leaves_out {
+            nothing_to_recover(foreign)
+        } else {
+            // The ordinary planner takes these flags for those of another change.
+            draft.findings.retain(|it| self.begun.is_none() || !it.is(Code::UnfinishedApply));
+            let rest = self
+                .begun
+                .as_ref()
+                .map(|_| "it finishes the recovery that an earlier run has begun");
             Code::RecoveryNotNeeded
                 .warning("the cluster has a quorum, so this plan only applies the file")
-        } else {
-            nothing_to_recover(foreign)
+                .details(rest)
         };
-        self.left_out.iter().cloned().chain([verdict]).fold(plan, with_finding)
+        draft.add(self.left_out.iter().cloned().chain([verdict]));
+        draft.seal()
     }
 
     /// Replaces the refusals of the ordinary plan if their hints would not work: they name flags that do not go with
