@@ -73,7 +73,7 @@ check_drift() {
   [ "$signals" = 0 ] || stop 130 "The job was cancelled while it was planning."
   [ ! -e "$work/plan.md" ] || summarize "$(<"$work/plan.md")"
   # `plan` exits with 0 if an unfinished apply has left no work. A worse code below replaces this one.
-  if has_finding W0420; then
+  if has_finding W0420 || has_finding W0421; then
     fail 2 "An apply has not finished. If it is no longer running, re-run its job or its command."
   fi
   if jq --slurp --exit-status 'any(.[]; .findings[]?.code == "W0365" or .hosts.tls[]?.content.certificate.reason == "age")' \

@@ -84,7 +84,7 @@ pub(super) async fn was_reviewed_without_hosts(
 }
 
 /// Reads the intent of an unfinished apply. Returns `None` if there is none, or the cluster cannot be observed.
-pub(crate) async fn unfinished_apply(cluster: &impl Etcd) -> Result<Option<Intent>, Finding> {
+async fn unfinished_apply(cluster: &impl Etcd) -> Result<Option<Intent>, Finding> {
     let Ok(live) = cluster.look().await else { return Ok(None) };
-    Ok(last_apply::read_with_intent(cluster, &live).await?.unfinished(&live).cloned())
+    Ok(last_apply::read_with_intent(cluster, &live).await?.intent)
 }

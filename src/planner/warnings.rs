@@ -39,7 +39,7 @@ fn of_cluster(plan: &Plan, hosts: Option<&MemberSites>) -> Vec<Finding> {
     let mut warnings = Vec::new();
     warnings.extend(no_voter_to_spare(plan));
     warnings.extend(less_fault_tolerance(plan));
-    // The rest of a change has a notice of its own.
+    // The rest of a change has a notice of its own. Without steps, only this code tells a script of the open change.
     let is_rest = plan.continues() && !plan.steps.is_empty();
     warnings.extend(unfinished_apply(&plan.base).filter(|_| !is_rest));
     warnings.extend(programs_run_unchecked(plan));

@@ -268,12 +268,12 @@ fn a_plan_that_a_release_stopped_is_finished() {
     for request in ["", " --restart all"] {
         succeed(&mut old(&format!("plan -f sandbox/next.yaml -o plan.json{request}")));
         succeed(&mut old("apply plan.json --yes --until 2"));
-        assert!(desk.run("plan -f sandbox/next.yaml", 0).contains("[W0420]"));
+        assert!(desk.run("plan -f sandbox/next.yaml", 0).contains("has not finished"));
         let rest = desk.run("apply plan.json --yes", 0);
         let first = rest.lines().find(|line| line.starts_with("[1/")).unwrap();
         assert!(first.ends_with("nothing to do"), "{rest}");
         assert!(rest.contains("Apply complete!"), "{rest}");
-        assert!(!desk.run("plan -f sandbox/next.yaml --detailed-exitcode", 0).contains("[W0420]"));
+        assert!(!desk.run("plan -f sandbox/next.yaml --detailed-exitcode", 0).contains("[W042"));
     }
 }
 
@@ -288,7 +288,7 @@ fn what_a_release_began_is_finished() {
         let plan: Value = serde_json::from_slice(&plan).unwrap();
         let step = plan["steps"].as_array().unwrap().iter().find(|it| it["kind"] == kind).unwrap();
         succeed(&mut released(&desk, &format!("apply plan.json --yes --until {}", step["id"])));
-        assert!(desk.run("plan -f sandbox/next.yaml", 0).contains("[W0420]"));
+        assert!(desk.run("plan -f sandbox/next.yaml", 0).contains("has not finished"));
         plan
     };
     let finish = |line: &str| {

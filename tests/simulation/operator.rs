@@ -69,7 +69,7 @@ pub struct Life {
     before_edit: Option<revert::Snapshot>,
     journals: Journals,
     /// The value of `--expect`.
-    expected_id: Option<String>,
+    pub expected_id: Option<String>,
     /// Whether `apply` ends once its plan has passed all checks.
     stops_before_steps: bool,
 }

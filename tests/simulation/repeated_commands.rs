@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use etcdplan::internal::LAST_APPLY_KEY;
+use etcdplan::internal::{Exit, LAST_APPLY_KEY};
 
 use crate::guards::last_output;
 use crate::operator::Life;
@@ -79,6 +79,33 @@ fn a_record_that_cannot_be_parsed_stops_a_repeated_replacement() {
     assert!(life.last.as_ref().unwrap().1.has_acted);
     let Line::Run(command, _) = &story.lines[0] else { unreachable!() };
     assert!(life.try_out(command).warns_with("E0448"));
+}
+
+#[test]
+fn another_machine_finishes_a_restore_under_its_id() {
+    let restore = "recover --at-once --backup --allow-outage";
+    let story = format!("cluster m1 m2 m3 version=3.6\nbackup\n{restore} --until 9\n{restore}");
+    let story: Story = story.parse().unwrap();
+    let [backup, paused, Line::Run(whole, _)] = &story.lines[..] else { unreachable!() };
+    let mut life = Life::new(&story);
+    life.live(backup);
+    let id = life.uninterrupted(whole).unwrap().change_id;
+    life.live(paused);
+    life.world.deferred.clear();
+
+    life.expected_id = Some("0".repeat(32));
+    assert!(life.try_out(whole).warns_with("E0447"));
+    life.expected_id = Some(id.unwrap());
+    assert_eq!(life.try_out(whole).exit, Some(Exit::Done));
+}
+
+/// The manual's nightly check looks for that code, because such a plan exits with 0.
+#[test]
+fn a_plan_without_steps_warns_of_the_unfinished_apply() {
+    let printed = last_output(
+        "cluster m1 m2 m3 version=3.6\napply --restart all ! kill before write 5\nplan",
+    );
+    assert!(printed.contains("plan: \n") && printed.contains("W0420"), "{printed}");
 }
 
 #[test]

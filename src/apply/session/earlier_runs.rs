@@ -53,7 +53,13 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         if let Some(earlier) = earlier {
             Box::pin(self.inherit_progress(earlier, observation)).await;
         }
-        self.continue_review_without_hosts(&self.plan.scope());
+        let scope = self.plan.scope();
+        // The intent of a restore counts too, although it was planned for the lost cluster.
+        if let Some(begun) = &record.intent {
+            self.record.continued = self.plan.continued_scopes(begun);
+            self.record.continued.retain(|it| *it != scope);
+        }
+        self.continue_review_without_hosts(&scope);
         self.inherit_changed_members(earlier, observation);
         self.classify_record(earlier, observation);
         // To replace a record that cannot be parsed would lift the refusal that it causes.
@@ -92,9 +98,6 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         self.auxiliary.conversions.0.extend(&earlier.converted);
         self.auxiliary.skips.required = earlier.required_restarts(&plan.topology);
         self.record.earlier_until.clone_from(&earlier.until);
-        let scope = plan.scope();
-        self.record.continued = plan.continued_scopes(earlier);
-        self.record.continued.retain(|begun| *begun != scope);
     }
 
     /// Lets this run confirm the settings of a join, if the earlier one was killed before it could.
@@ -142,10 +145,10 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         let is_restart = |it: &Intent| it.steps.last().is_some_and(|it| it.op().restarts());
         let ends_restart =
             only_starts && observation.members.len() == 1 && earlier.is_some_and(is_restart);
-        // A hook or an API server is all that was left of the apply. A recovery's file had other ids.
-        let is_own = |it: &Intent| it.is_for(&plan.topology) || it.recovery().is_some();
-        let ends_with_hook =
-            plan.steps.is_empty() && earlier.is_some_and(|it| is_own(it) && !it.is_upkeep());
+        // A hook is all that was left of the apply, or an API server of the recovery.
+        let is_own = |it: &Intent| it.is_for(&plan.topology) && !it.is_upkeep();
+        let ends_with_hook = plan.steps.is_empty()
+            && (earlier.is_some_and(is_own) || self.record.recovery.is_some());
         let ends_reboots =
             plan.reboots_hosts() && earlier.is_some_and(|it| !it.reboots.0.is_empty());
 

@@ -26,7 +26,6 @@ pub(in crate::planner) fn add_notices(draft: &mut PlanDraft, planner: Planner<'_
     if draft.continues() {
         let is_told = draft.findings.iter().any(|finding| finding.is(Code::UnfinishedReboots));
         if let Some(notice) = continues(draft, open, intent, recording).filter(|_| !is_told) {
-            draft.findings.retain(|finding| !finding.is(Code::UnfinishedApply));
             draft.add([notice]);
         }
     } else if situation.change().is_some() && open.has_steps_left && !draft.is_refused() {

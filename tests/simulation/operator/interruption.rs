@@ -20,7 +20,7 @@ const ON_RECORD: &str = "work on record";
 /// A command that has succeeded without an interruption.
 pub struct Uninterrupted {
     command: Command,
-    pub(super) change_id: Option<String>,
+    pub change_id: Option<String>,
     /// How many plans were made before it.
     earlier_plans: usize,
     ending: Ending,
