@@ -126,7 +126,7 @@ fn a_damaged_record_on_this_machine_is_reported() {
     }
     assert_eq!(life.world.deferred.len(), 1);
     for file in life.world.deferred.values_mut() {
-        *file = file[..file.len() / 2].into();
+        file.truncate(file.len() / 2);
     }
 
     assert!(life.status().warns_with("W0431"));
