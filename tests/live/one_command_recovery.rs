@@ -78,9 +78,12 @@ fn a_rollback_is_repeated_only_by_a_saved_plan() {
     let backup = stage.folder.path().join("backups").read_dir().unwrap().next().unwrap().unwrap();
     let flags = format!("-f test.yaml --backup {} --allow-outage", backup.path().display());
     assert!(stage.run(&format!("recover {flags}"), 0).contains("To recover: "));
-    stage.run(&format!("apply {flags} --yes --until 8"), 0);
-    stage.run(&format!("apply {flags} --yes --until 1"), 0);
-    assert!(stage.run(&format!("apply {flags} --yes"), 0).contains("[W0594]"));
+    let plan = stage.command(&format!("recover {flags} --format json")).output().unwrap().stdout;
+    let plan: serde_json::Value = serde_json::from_slice(&plan).unwrap();
+    let apply = format!("apply {flags} --yes --expect {}", plan["changeID"].as_str().unwrap());
+    stage.run(&format!("{apply} --until 8"), 0);
+    stage.run(&format!("{apply} --until 1"), 0);
+    assert!(stage.run(&apply, 0).contains("[W0594]"));
 
     stage.write("m2 m3 m4");
     assert!(stage.run(&format!("apply {flags} --yes"), 3).contains("[E0595]"));
