@@ -159,7 +159,7 @@ impl Cluster {
     /// certificates.
     fn with_settings(&self, settings: Settings) -> Result<Self, Finding> {
         let other = Self::on(self.connector().network.clone(), settings, self.files.clone())?;
-        Ok(other.with_credentials_from(self.credential_source()))
+        Ok(other.with_credentials_from(self.credentials.clone()))
     }
 
     fn on(network: Network, settings: Settings, files: PemFiles) -> Result<Self, Finding> {
@@ -204,20 +204,8 @@ impl Cluster {
     where
         F: Future<Output = Result<T, Error>>,
     {
-        self.ask_on(endpoint, limit, |connection| call(connection.client)).await
-    }
-
-    /// Like [`ask`](Self::ask), for a call that `etcd_client` lacks.
-    async fn ask_on<T, F>(
-        &self,
-        endpoint: &Url,
-        limit: Duration,
-        call: impl Fn(MemberConnection) -> F,
-    ) -> Result<T, Error>
-    where
-        F: Future<Output = Result<T, Error>>,
-    {
-        let answer = self.ask_logged_in(endpoint, limit, call).await;
+        let answer =
+            self.ask_logged_in(endpoint, limit, |connection| call(connection.client)).await;
         answer.map_err(|error| self.naming_user(endpoint, error))
     }
 
@@ -308,10 +296,8 @@ impl Cluster {
     async fn login_timeout(&self, endpoint: &Url) {
         let began = Instant::now();
         sleep(timeouts::LOGIN / 2).await;
-        let page =
-            timeout(timeouts::LOGIN / 2, self.read_metrics(endpoint, PageEncoding::Gzip)).await;
-        let status = page.ok().flatten().and_then(|page| page.status());
-        let has_leader = status.is_some_and(|status| status.errors.is_empty());
+        let has_leader =
+            self.has_leader(endpoint, PageEncoding::Gzip, timeouts::LOGIN / 2).await == Some(true);
         sleep_until(began + if has_leader { timeouts::SLOW_LOGIN } else { timeouts::LOGIN }).await;
     }
 

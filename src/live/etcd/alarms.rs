@@ -2,8 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use etcd_client::Client;
-
+use super::ask_member::get_status;
 use super::{Cluster, timeouts};
 use crate::model::cluster::member::MemberId;
 use crate::model::cluster::observation::{Disturbance, Observation};
@@ -37,9 +36,10 @@ impl Cluster {
     }
 
     async fn named_by_alarm(&self, kind: Disturbance) -> Vec<MemberId> {
-        let status = async |mut client: Client| client.status().await;
-        let Ok(status) = self.ask_any(timeouts::ANSWER, status).await else { return Vec::new() };
-        let raised = status.0.errors.iter().filter(|error| error.contains(&kind.to_string()));
+        let Ok(status) = self.ask_any(timeouts::ANSWER, get_status).await else {
+            return Vec::new();
+        };
+        let raised = status.errors.iter().filter(|error| error.contains(&kind.to_string()));
         raised.filter_map(|error| named_member(error)).collect()
     }
 }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use etcd_client::proto::{PbMember, PbResponseHeader, PbStatusResponse};
 
 use super::endpoint_error::EndpointError;
-use super::metrics::{Metrics, NO_LEADER};
+use super::metrics::{Metrics, reports_leader};
 use super::peer_traffic::PeerTraffic;
 use crate::base::url::{Url, Urls};
 use crate::model::cluster::member::ClusterId;
@@ -58,7 +58,6 @@ impl MemberAnswer {
     /// say that it has a leader, and not which.
     pub(super) fn names_a_leader(&self) -> bool {
         let by_page = self.metrics.as_ref().and_then(|page| page.number("etcd_server_has_leader"));
-        (self.status.leader != 0 || by_page == Some(1))
-            && !self.status.errors.iter().any(|error| error.contains(NO_LEADER))
+        (self.status.leader != 0 || by_page == Some(1)) && reports_leader(&self.status)
     }
 }

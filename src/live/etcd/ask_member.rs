@@ -14,7 +14,7 @@ use super::answers::MemberAnswer;
 use super::connect::{MemberConnection, PageEncoding};
 use super::endpoint_error::{EndpointError, no_connection, not_etcd, rejected};
 use super::login::is_auth_error;
-use super::metrics::{Metrics, NO_LEADER};
+use super::metrics::{Metrics, reports_leader};
 use super::{Cluster, error_message, with_timeout};
 use crate::base::url::{Url, Urls};
 use crate::base::version::Version;
@@ -130,7 +130,7 @@ impl Cluster {
         answered: oneshot::Sender<()>,
     ) -> Result<(Option<VoterAnswer>, PbStatusResponse), Error> {
         let list = MemberConnection::linearizable_members;
-        let list = self.ask_on(endpoint, self.limit(endpoint), list);
+        let list = self.ask_logged_in(endpoint, self.limit(endpoint), list);
         let through_leader = Box::pin(join(self.read(endpoint, true), list));
 
         // The status is sent first, so a failure to connect is reported to it.
@@ -141,7 +141,7 @@ impl Cluster {
             };
         let _ = answered.send(());
         let status = status?;
-        if status.is_learner || !has_leader(&status) {
+        if status.is_learner || !reports_leader(&status) {
             drop(through_leader);
             return Ok((Box::pin(self.ask_voter(endpoint, &status)).await, status));
         }
@@ -164,13 +164,13 @@ impl Cluster {
     /// Just after a quorum is lost, a survivor still names a leader, and a read hangs until its timeout. For any other
     /// cluster this never returns, so that the read waits out an election.
     async fn loss_of_leader(&self, endpoint: &Url, first: &PbStatusResponse) -> PbStatusResponse {
-        if self.settings.lost.members.is_empty() || !has_leader(first) {
+        if self.settings.lost.members.is_empty() || !reports_leader(first) {
             return pending().await;
         }
         loop {
             sleep(LEADER_POLL).await;
             if let Ok(status) = self.status(endpoint).await
-                && !has_leader(&status)
+                && !reports_leader(&status)
             {
                 return status;
             }
@@ -188,16 +188,14 @@ impl Cluster {
     }
 
     pub(super) async fn status(&self, endpoint: &Url) -> Result<PbStatusResponse, Error> {
-        let status = async |mut client: Client| client.status().await;
-        let status = self.ask(endpoint, self.limit(endpoint), status).await?.0;
+        let status = self.ask(endpoint, self.limit(endpoint), get_status).await?;
         self.state().statuses.insert(endpoint.clone(), (Instant::now(), status.clone()));
         Ok(status)
     }
 
     /// Asks for the member list as this member has it.
     async fn list(&self, endpoint: &Url) -> Result<MemberListResponse, Error> {
-        let list = async |mut client: Client| client.member_list().await;
-        self.ask(endpoint, self.limit(endpoint), list).await
+        self.ask(endpoint, self.limit(endpoint), get_members).await
     }
 
     /// Reads the record of the last apply, and then the member list. Returns `None` for a learner, which serves
@@ -207,7 +205,7 @@ impl Cluster {
             return None;
         }
         // Without a leader, a linearizable read would take seconds and then fail.
-        let read = self.read(endpoint, has_leader(status)).await;
+        let read = self.read(endpoint, reports_leader(status)).await;
         Some(VoterAnswer { read, list: self.list(endpoint).await })
     }
 
@@ -268,8 +266,12 @@ impl Cluster {
     }
 }
 
-fn has_leader(status: &PbStatusResponse) -> bool {
-    !status.errors.iter().any(|error| error.contains(NO_LEADER))
+pub(super) async fn get_status(mut client: Client) -> Result<PbStatusResponse, Error> {
+    Ok(client.status().await?.0)
+}
+
+pub(super) async fn get_members(mut client: Client) -> Result<MemberListResponse, Error> {
+    client.member_list().await
 }
 
 /// Whether this version of etcd can give a linearizable member list. Otherwise the list must follow a linearizable

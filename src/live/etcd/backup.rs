@@ -11,6 +11,7 @@ use sha2::{Digest as _, Sha256};
 use tokio::fs::File;
 use tokio::io::{AsyncWriteExt as _, BufWriter};
 
+use super::ask_member::get_status;
 use super::login::is_auth_error;
 use super::{Cluster, SnapshotPurpose, error_message, timeouts, with_timeout};
 use crate::base::finding::{Code, Finding};
@@ -44,12 +45,10 @@ impl Cluster {
 
     /// A member's current revision. A backup that the member sends afterwards has at least this revision.
     pub(crate) async fn revision(&self, endpoint: &Url) -> Result<i64, Finding> {
-        match self.ask(endpoint, SILENCE, async |mut client: Client| client.status().await).await {
-            Ok(status) => Ok(status.0.header.unwrap_or_default().revision),
-            Err(error) => {
-                Err(failed(&format!("cannot back up `{endpoint}`"), &error_message(&error)))
-            }
-        }
+        let unanswered =
+            |error| failed(&format!("cannot back up `{endpoint}`"), &error_message(&error));
+        let status = self.ask(endpoint, SILENCE, get_status).await.map_err(unanswered)?;
+        Ok(status.header.unwrap_or_default().revision)
     }
 
     async fn save(
@@ -131,15 +130,11 @@ impl Cluster {
         // The watch is polled first, so that a stream that is always ready cannot starve it.
         let end = tokio::select! {
             biased;
-            error = self.room_runs_out(live, member, SnapshotPurpose::Backup) => Err(error),
-            end = self.copy_all_but_tail(endpoint, &mut out) => Ok(end.map_err(Failure::Other)?),
-        };
-        let end = match end {
-            Ok(end) => end,
-            Err(error) => {
+            error = self.room_runs_out(live, member, SnapshotPurpose::Backup) => {
                 self.flush_cancellation(endpoint).await;
                 return Err(Failure::OutOfRoom(error));
             }
+            end = self.copy_all_but_tail(endpoint, &mut out) => end.map_err(Failure::Other)?,
         };
 
         let size = end.size;
@@ -164,8 +159,7 @@ impl Cluster {
     /// Sends a request on the connection of a dropped snapshot, so that its cancellation reaches the member now.
     /// Deleting the partial file, which comes next, blocks this thread for as long as the disk stalls.
     async fn flush_cancellation(&self, endpoint: &Url) {
-        let status = async |mut client: Client| client.status().await;
-        let _ = self.ask(endpoint, timeouts::ANSWER, status).await;
+        let _ = self.ask(endpoint, timeouts::ANSWER, get_status).await;
     }
 
     async fn snapshot(&self, endpoint: &Url) -> Result<SnapshotStreaming> {

@@ -14,6 +14,7 @@ use rustls::pki_types::ServerName;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 
+use super::observe::endpoints;
 use super::tls::{HandshakeResult, PemFiles, parsed};
 use super::{Cluster, timeouts};
 use crate::base::finding::{Code, Finding};
@@ -177,11 +178,7 @@ fn with_chain(chain: &[Certificate]) -> Option<Certificate> {
 
 /// The URLs at which a member may have shown a certificate.
 fn ports(member: &LiveMember) -> impl Iterator<Item = (CertificateRole, &Url)> {
-    let clients: Vec<&Url> = match &member.endpoint {
-        Some(endpoint) => vec![endpoint],
-        None => member.client_urls.iter().collect(),
-    };
-    let clients = clients.into_iter().map(|url| (CertificateRole::Server, url));
+    let clients = endpoints(member).iter().map(|url| (CertificateRole::Server, url));
     clients.chain(member.peer_urls.iter().map(|url| (CertificateRole::Peer, url)))
 }
 

@@ -33,14 +33,18 @@ pub struct Settings {
 }
 
 impl Settings {
+    /// Returns the endpoints, followed by the other URLs where members may run.
+    pub(super) fn urls(&self) -> impl Iterator<Item = &Url> {
+        self.endpoints.iter().chain(&self.members)
+    }
+
     /// Whether plain `http` is forbidden, whatever URLs the members advertise. With a user, any TLS setting
     /// forbids it, to protect the password. Without one, it is forbidden if all configured URLs are `https`.
     pub fn is_https_only(&self) -> bool {
-        let mut endpoints = self.endpoints.iter();
         let has_tls = self.gave_https || self.ca_file.is_some() || self.cert_file.is_some();
         match self.user {
-            Some(_) => has_tls || endpoints.any(Url::is_https),
-            None => endpoints.chain(&self.members).all(Url::is_https),
+            Some(_) => has_tls || self.endpoints.iter().any(Url::is_https),
+            None => self.urls().all(Url::is_https),
         }
     }
 }

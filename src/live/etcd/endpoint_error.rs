@@ -9,9 +9,9 @@ use hyper_util::client::legacy::Error as HttpError;
 
 use super::connect::PageEncoding;
 use super::login::is_auth_error;
-use super::metrics::{Metrics, NO_LEADER};
+use super::metrics::Metrics;
 use super::network::CONNECT_ERROR;
-use super::{Cluster, error_message, is_late, timeouts, with_timeout};
+use super::{Cluster, error_message, is_late, timeouts};
 use crate::base::amount::TimeSpan;
 use crate::base::finding::{Code, Finding};
 use crate::base::help::StockHint;
@@ -171,7 +171,7 @@ impl Cluster {
             let problem = format!("`{endpoint}`: cannot verify the password of user `{user}`");
             let finding = Code::CannotVerifyLogin.not_yet(&problem);
             let help = "logins need a leader: start the members that are down";
-            match self.has_leader(endpoint).await {
+            match self.has_leader(endpoint, PageEncoding::Identity, self.limit(endpoint)).await {
                 Some(true) => {
                     let cause =
                         "it has a leader, so it may be overloaded, or have a high `--bcrypt-cost`";
@@ -191,14 +191,6 @@ impl Cluster {
                 .help(StockHint::LogInAsRoot)
         };
         finding.detail(message)
-    }
-
-    /// Whether the member has a leader according to its metrics, which need no login. Returns `None` if they are
-    /// unavailable.
-    async fn has_leader(&self, endpoint: &Url) -> Option<bool> {
-        let page = async { Ok(self.read_metrics(endpoint, PageEncoding::Identity).await) };
-        let status = with_timeout(self.limit(endpoint), page).await.ok()??.status()?;
-        Some(!status.errors.iter().any(|error| error == NO_LEADER))
     }
 
     /// Whether the server closes connections right after their handshake. A member that is stopping does that too, but

@@ -2,11 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use etcd_client::Client;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 
-use super::ask_member::unobserved;
+use super::ask_member::{get_members, unobserved};
 use super::network::PortState;
 use super::{Cluster, timeouts};
 use crate::base::finding::{Code, Finding};
@@ -25,13 +24,8 @@ impl Cluster {
     /// Returns the member list of the first endpoint that answers. It is empty if none does, and the observation then
     /// reports why.
     pub(crate) async fn member_list(&self) -> Vec<LiveMember> {
-        let list = async |mut client: Client| client.member_list().await;
-        let mut lists: FuturesUnordered<_> = self
-            .settings
-            .endpoints
-            .iter()
-            .map(|url| self.ask(url, timeouts::ANSWER, list))
-            .collect();
+        let ask = |url| self.ask(url, timeouts::ANSWER, get_members);
+        let mut lists: FuturesUnordered<_> = self.settings.endpoints.iter().map(ask).collect();
 
         while let Some(answer) = lists.next().await {
             let Ok(list) = answer else { continue };

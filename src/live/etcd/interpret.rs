@@ -12,15 +12,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use etcd_client::proto::{PbMember, PbResponseHeader};
 
 use super::answers::{ClusterAnswers, MemberAnswer};
+use super::ask_member::unobserved;
 use super::endpoint_error::EndpointPresence;
 use super::metrics::Metrics;
 use super::peer_traffic::{TrafficFlow, received};
 use crate::base::amount::Size;
 use crate::base::finding::Finding;
 use crate::base::json::FORMAT_VERSION;
-use crate::base::url::{Url, Urls};
+use crate::base::url::Url;
 use crate::base::version::Version;
-use crate::model::cluster::member::{ClusterId, Health, MemberId, Name, Role};
+use crate::model::cluster::member::{ClusterId, Health, MemberId, Role};
 use crate::model::cluster::observation::{LiveMember, Observation};
 use crate::model::evidence::links::BrokenLink;
 use crate::model::evidence::silence::Silence;
@@ -209,10 +210,6 @@ impl<'a> ClusterView<'a> {
         let answer = self.by_member.get(&id);
         let health = self.health(listed);
         LiveMember {
-            id,
-            name: (!listed.name.is_empty()).then(|| Name::from(listed.name.as_str())),
-            peer_urls: Urls::observed(&listed.peer_ur_ls),
-            client_urls: Urls::observed(&listed.client_ur_ls),
             role: if listed.is_learner { Role::Learner } else { Role::Voter },
             health,
             connected: answer.is_none()
@@ -224,6 +221,7 @@ impl<'a> ClusterView<'a> {
             db_size: answer.map(|answer| Size(answer.status.db_size.cast_unsigned())),
             quota: answer.copied().and_then(quota),
             started_at: self.page(id).and_then(Metrics::started_at),
+            ..unobserved(listed)
         }
     }
 

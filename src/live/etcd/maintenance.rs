@@ -32,8 +32,7 @@ impl Cluster {
     /// the metrics.
     pub(crate) async fn is_defragmenting(&self) -> bool {
         self.forget_pages();
-        let urls: BTreeSet<_> =
-            self.settings.endpoints.iter().chain(&self.settings.members).collect();
+        let urls: BTreeSet<_> = self.settings.urls().collect();
         let pages =
             join_all(urls.into_iter().map(|url| self.metrics(url, PageEncoding::Gzip))).await;
         pages.iter().flatten().any(Metrics::is_defragmenting)

@@ -73,7 +73,7 @@ pub(super) const ROUND_TRIP: &str = "etcd_network_peer_round_trip_time_seconds";
 const STALL: Duration = Duration::from_millis(500);
 
 /// The error that `Status` lists when the member has no leader.
-pub(super) const NO_LEADER: &str = "etcdserver: no leader";
+const NO_LEADER: &str = "etcdserver: no leader";
 
 /// How long a follower's metrics page is cached while all members are healthy. Serving it costs a member more than all
 /// other requests.
@@ -98,6 +98,18 @@ impl Cluster {
             return Some(metrics);
         }
         timeout(self.limit(endpoint), self.read_metrics(endpoint, encoding)).await.ok()?
+    }
+
+    /// Whether the member has a leader according to its metrics, which need no login. Returns `None` if they are
+    /// unavailable.
+    pub(super) async fn has_leader(
+        &self,
+        endpoint: &Url,
+        encoding: PageEncoding,
+        limit: Duration,
+    ) -> Option<bool> {
+        let page = timeout(limit, self.read_metrics(endpoint, encoding)).await.ok()??;
+        Some(reports_leader(&page.status()?))
     }
 
     /// Reads a member's metrics, without a timeout.
@@ -125,6 +137,10 @@ impl Cluster {
     pub(super) fn forget_pages(&self) {
         self.state().pages.clear();
     }
+}
+
+pub(super) fn reports_leader(status: &PbStatusResponse) -> bool {
+    !status.errors.iter().any(|error| error.contains(NO_LEADER))
 }
 
 impl Metrics {

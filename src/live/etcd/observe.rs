@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use etcd_client::Client;
 use etcd_client::proto::PbMember;
 use futures_util::StreamExt as _;
 use futures_util::future::{join, join_all};
@@ -11,12 +10,12 @@ use futures_util::stream::FuturesUnordered;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::answers::{ClusterAnswers, MemberAnswer};
-use super::ask_member::{listed, unobserved};
+use super::ask_member::{get_members, listed, unobserved};
 use super::connect::PageEncoding;
 use super::endpoint_error::EndpointError;
 use super::metrics::Metrics;
 use super::network::PortState;
-use super::{Cluster, Settings, interpret, timeouts};
+use super::{Cluster, interpret, timeouts};
 use crate::base::amount::{Size, now};
 use crate::base::finding::Finding;
 use crate::base::url::{Url, Urls};
@@ -41,9 +40,8 @@ impl Cluster {
     pub async fn look(&self) -> Result<Observation, Vec<Finding>> {
         self.check_not_rejected()?;
         let observed_at = now();
-        let Settings { endpoints, members, cluster, .. } = &self.settings;
         let mut urls: BTreeSet<Url> = self.endpoints().into_iter().collect();
-        urls.extend(endpoints.iter().chain(members).cloned());
+        urls.extend(self.settings.urls().cloned());
         urls.retain(|url| !self.state().removed.values().any(|removed| removed == url));
 
         let connections = self.leader_connections();
@@ -54,7 +52,7 @@ impl Cluster {
             clients = self.ask_all(urls).await;
         }
 
-        let (cluster, endpoints) = (*cluster, endpoints.clone());
+        let (cluster, endpoints) = (self.settings.cluster, self.settings.endpoints.clone());
         let earlier = self.state().members.clone();
         let mut answers =
             ClusterAnswers { cluster, endpoints, clients, earlier, ..ClusterAnswers::default() };
@@ -108,13 +106,11 @@ impl Cluster {
     /// Begins to poll the ports of the peers that each survivor lists, and announces them, before any disk has named
     /// them.
     pub(crate) async fn watch_peers_of_survivors(&self) {
-        let Settings { endpoints, members, cluster, .. } = &self.settings;
-        let named: BTreeSet<_> = endpoints.iter().chain(members).collect();
+        let named: BTreeSet<_> = self.settings.urls().collect();
         let survivors = named.into_iter().map(async |endpoint| {
-            let list = async |mut client: Client| client.member_list().await;
-            let Ok(list) = self.ask(endpoint, timeouts::ANSWER, list).await else { return };
+            let Ok(list) = self.ask(endpoint, timeouts::ANSWER, get_members).await else { return };
             let from = list.0.header.unwrap_or_default();
-            if cluster.is_some_and(|id| id.number() != from.cluster_id) {
+            if self.settings.cluster.is_some_and(|id| id.number() != from.cluster_id) {
                 return;
             }
 
@@ -149,8 +145,7 @@ impl Cluster {
 
     /// Whether the cluster currently lists a member as a learner. The leader is asked first.
     pub(crate) async fn is_learner(&self, member: MemberId) -> bool {
-        let list = async |mut client: Client| client.member_list().await;
-        let list = self.ask_any(timeouts::ANSWER, list).await;
+        let list = self.ask_any(timeouts::ANSWER, get_members).await;
         list.is_ok_and(|list| list.0.members.iter().any(|it| it.id == member.0 && it.is_learner))
     }
 
@@ -351,13 +346,12 @@ fn endpoints_by_preference(live: &Observation) -> Vec<Url> {
     let mut members: Vec<_> = live.members.iter().collect();
     members
         .sort_by_key(|it| (it.endpoint.is_none(), !live.leads(it), it.health != Health::Healthy));
-    members.into_iter().flat_map(endpoints).collect()
+    members.into_iter().flat_map(endpoints).cloned().collect()
 }
 
 /// Where to query a member next time: the URL where it answered, or else all its advertised URLs.
-fn endpoints(member: &LiveMember) -> Vec<Url> {
-    let advertised = || member.client_urls.iter().cloned().collect();
-    member.endpoint.clone().map_or_else(advertised, |endpoint| vec![endpoint])
+pub(super) fn endpoints(member: &LiveMember) -> &[Url] {
+    member.endpoint.as_ref().map_or(&member.client_urls, std::slice::from_ref)
 }
 
 /// Guesses the real client URLs of the members that are listed with a peer's client URLs.

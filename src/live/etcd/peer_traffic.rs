@@ -80,8 +80,7 @@ impl Cluster {
     /// Takes an early reading of the peer traffic counters at all configured endpoints, so that the wait to confirm a
     /// silent member overlaps with other work.
     pub(crate) async fn count_traffic(&self) {
-        let named = self.settings.endpoints.iter().chain(&self.settings.members);
-        let pages = named.filter(|url| !url.is_socket());
+        let pages = self.settings.urls().filter(|url| !url.is_socket());
         join_all(pages.map(|url| self.read_metrics(url, PageEncoding::Gzip))).await;
     }
 

@@ -29,13 +29,9 @@ impl Cluster {
         self.state().rejection.clone().map_or(Ok(()), Err)
     }
 
-    pub(super) fn credential_source(&self) -> Option<Arc<dyn CredentialSource>> {
-        self.credentials.clone()
-    }
-
     /// Returns a client for the same members that has no connection yet, and has read its certificates again.
     pub(crate) async fn with_new_connections(&self) -> Result<Self, Finding> {
-        let reloaded = match self.credential_source() {
+        let reloaded = match &self.credentials {
             Some(source) => Some(source.client().await?),
             None => None,
         };

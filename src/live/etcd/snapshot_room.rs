@@ -6,9 +6,9 @@
 use std::future::pending;
 use std::time::Duration;
 
-use etcd_client::Client;
 use tokio::time::{Instant, sleep};
 
+use super::ask_member::get_status;
 use super::{Cluster, timeouts};
 use crate::base::amount::Size;
 use crate::base::finding::{Code, Finding};
@@ -74,10 +74,9 @@ impl Cluster {
         let mut answered_at = Instant::now();
         let growth = loop {
             sleep(INTERVAL).await;
-            let status = async |mut client: Client| client.status().await;
-            let status = watcher.ask(endpoint, timeouts::ANSWER, status).await.ok();
+            let status = watcher.ask(endpoint, timeouts::ANSWER, get_status).await.ok();
             let size = |bytes: i64| Size(bytes.cast_unsigned());
-            match status.map(|status| (size(status.0.db_size_in_use), size(status.0.db_size))) {
+            match status.map(|status| (size(status.db_size_in_use), size(status.db_size))) {
                 Some((now, _)) if now > limit => {
                     break format!("it has gone from {before} to {now} in use");
                 }

@@ -117,7 +117,7 @@ fn trust(settings: &Settings, files: &PemFiles) -> Result<TrustStore, Finding> {
             roots.add_parsable_certificates(named.iter().cloned());
         }
         // Load the system's CAs only if needed: that takes longer than a whole observation.
-        None if settings.endpoints.iter().chain(&settings.members).any(Url::is_https) => {
+        None if settings.urls().any(Url::is_https) => {
             roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
         }
         None => {}
