@@ -9,6 +9,7 @@ use rustix::fs::fstatvfs;
 use zip::ZipArchive;
 
 use super::bbolt::BoltDatabase;
+use super::first_bytes;
 use crate::base::amount::Size;
 use crate::base::finding::{Code, Finding};
 
@@ -70,7 +71,7 @@ const MOST_FILES: usize = 100_000;
 impl ArchiveFormat {
     /// Detects the format from the first bytes. Returns `None` for a plain database or an unknown format.
     pub(super) fn detect(content: impl Read) -> io::Result<Option<Self>> {
-        Ok(Self::from_head(&head(content)?))
+        Ok(Self::from_head(&first_bytes(content, HEAD)?))
     }
 
     fn from_head(head: &[u8]) -> Option<Self> {
@@ -177,7 +178,7 @@ fn not_one_backup(path: &Path, format: ArchiveFormat, listing: &ArchiveListing) 
 
 fn gunzip(file: File, out: &mut File) -> Result<(), UnpackError> {
     let mut content = MultiGzDecoder::new(file);
-    let start = start(&mut content)?;
+    let start = first_bytes(&mut content, START).map_err(UnpackError::Read)?;
     if BoltDatabase::begins(&start) {
         return copy_database(&start, content, out);
     }
@@ -230,7 +231,7 @@ impl ArchiveListing {
         let is_in_data_directory = Path::new(&name).ends_with("member/snap/db");
         self.names.push(name);
 
-        let start = start(&mut content)?;
+        let start = first_bytes(&mut content, START).map_err(UnpackError::Read)?;
         if BoltDatabase::begins(&start) {
             if is_in_data_directory && is_v2_copy(&start).map_err(UnpackError::Write)? {
                 self.has_v2_copy = true;
@@ -270,18 +271,6 @@ fn is_v2_copy(start: &[u8]) -> io::Result<bool> {
 
 fn is_log(name: &str) -> bool {
     Path::new(name).extension().is_some_and(|ending| ending == "wal")
-}
-
-fn head(content: impl Read) -> io::Result<Vec<u8>> {
-    let mut head = Vec::new();
-    content.take(HEAD).read_to_end(&mut head)?;
-    Ok(head)
-}
-
-fn start(content: impl Read) -> Result<Vec<u8>, UnpackError> {
-    let mut start = Vec::new();
-    content.take(START).read_to_end(&mut start).map_err(UnpackError::Read)?;
-    Ok(start)
 }
 
 /// Copies a database, unless that would fill the disk, which may be etcd's.

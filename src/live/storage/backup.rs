@@ -10,7 +10,7 @@ use sha2::{Digest as _, Sha256};
 
 use super::bbolt::BoltDatabase;
 use super::unpacked_backup::UnpackedBackup;
-use super::unreadable;
+use super::{first_bytes, unreadable};
 use crate::base::finding::{Code, Finding, Severity};
 use crate::model::cluster::survey::{Backup, ListedMember};
 
@@ -137,8 +137,7 @@ struct Digests {
 impl Digests {
     fn read(file: &File) -> io::Result<Self> {
         let mut sum = digest(file.take(file.metadata()?.len().saturating_sub(32)))?;
-        let mut trailer = Vec::new();
-        file.take(32).read_to_end(&mut trailer)?;
+        let trailer = first_bytes(file, 32)?;
         let is_at_end = *sum.clone().finalize() == *trailer;
         sum.update(trailer);
         let of_all = sum.finalize().iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>();

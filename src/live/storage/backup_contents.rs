@@ -38,8 +38,6 @@ pub(crate) fn contents(path: &Path) -> Result<BackupContents, Finding> {
 
     let size = Size(file.path().metadata().map_err(|error| broken(path, error))?.len());
     let StoredState { cluster_version: version, is_downgrading, .. } = state(&database);
-    let has_authentication =
-        database.get(b"auth", b"authEnabled").is_some_and(|value| value == [1]);
 
     Ok(BackupContents {
         facts: BackupFacts {
@@ -47,7 +45,7 @@ pub(crate) fn contents(path: &Path) -> Result<BackupContents, Finding> {
             version,
             size,
             is_downgrading,
-            has_authentication,
+            has_authentication: database.has_authentication(),
             keys: None,
             taken_at: None,
         },
@@ -74,7 +72,7 @@ pub(super) fn compacted_revision(database: &BoltDatabase) -> Option<u64> {
     keys.into_iter().filter_map(|key| main_revision(&database.get(b"meta", key)?)).max()
 }
 
-fn main_revision(bytes: &[u8]) -> Option<u64> {
+pub(super) fn main_revision(bytes: &[u8]) -> Option<u64> {
     Some(u64::from_be_bytes(*bytes.first_chunk()?))
 }
 

@@ -8,12 +8,12 @@ mod check;
 
 use std::collections::BTreeSet;
 use std::fs::File;
-use std::io::{self, Read as _};
+use std::io;
 use std::ops::Range;
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 
-use super::member_list;
+use super::{first_bytes, member_list};
 use crate::model::cluster::survey::ListedMember;
 
 /// A database with a valid meta page.
@@ -60,9 +60,7 @@ const MAGIC: u32 = 0xed0c_daed;
 impl BoltDatabase {
     /// Whether a file begins like a database.
     pub(super) fn has_magic(path: &Path) -> io::Result<bool> {
-        let mut start = Vec::new();
-        File::open(path)?.take(64).read_to_end(&mut start)?;
-        Ok(Self::begins(&start))
+        Ok(Self::begins(&first_bytes(File::open(path)?, 64)?))
     }
 
     /// Whether these are the first bytes of a database.
@@ -170,6 +168,10 @@ impl BoltDatabase {
     /// Returns the term of the last applied log entry. Only etcd 3.5 and later record it.
     pub(super) fn term(&self) -> Option<u64> {
         self.number(b"term")
+    }
+
+    pub(super) fn has_authentication(&self) -> bool {
+        self.get(b"auth", b"authEnabled").is_some_and(|value| value == [1])
     }
 
     pub(super) fn members(&self) -> Vec<ListedMember> {

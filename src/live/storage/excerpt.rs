@@ -50,7 +50,7 @@ pub(crate) struct WriteFingerprint {
 
 impl WriteFingerprint {
     pub(crate) fn revision(&self) -> u64 {
-        self.position.first_chunk().copied().map_or_default(u64::from_be_bytes)
+        backup_contents::main_revision(&self.position).unwrap_or_default()
     }
 }
 
@@ -126,14 +126,12 @@ impl DatabaseExcerpt {
             return Some(membership);
         }
 
-        let auth = |key| database.get(b"auth", key);
+        let auth_revision = database.get(b"auth", b"authRevision");
         Some(DatabaseHistory {
             revision: Some(backup_contents::revision(&database)),
             keys: keys_if_unconfigured(&database),
-            auth_revision: auth(b"authRevision")
-                .and_then(|it| it.try_into().ok())
-                .map(u64::from_be_bytes),
-            has_authentication: auth(b"authEnabled").is_some_and(|value| value == [1]),
+            auth_revision: auth_revision.and_then(|it| it.try_into().ok()).map(u64::from_be_bytes),
+            has_authentication: database.has_authentication(),
             ..membership
         })
     }
