@@ -45,7 +45,7 @@ pub(super) fn source(file: &str, bytes: &[u8]) -> Result<SourceText, Finding> {
         Some(at) => {
             let (message, help) =
                 ("invalid YAML: unusual line break", "replace it with an ordinary newline");
-            Err(source.finding(Code::InvalidYaml, Some(at..at), message, help))
+            Err(source.invalid_yaml(at..at, message, help))
         }
         None => Ok(source),
     }
@@ -112,7 +112,7 @@ fn values(source: &SourceText, findings: &mut TopologyFindings) -> Option<Value>
                 format!("invalid YAML: {error}"),
                 "use simpler YAML: plain keys, lists and values",
             );
-            let finding = source.finding(Code::InvalidYaml, Some(at..at), message, help);
+            let finding = source.invalid_yaml(at..at, message, help);
             findings.list.push(finding);
             None
         }

@@ -1,7 +1,7 @@
 //! Finds what copying YAML from a web page or a chat can add: code fences and unusual spaces. A YAML error does
 //! not make these visible.
 
-use crate::base::finding::{Code, Finding};
+use crate::base::finding::Finding;
 use crate::model::topology::source::SourceText;
 
 /// Returns the finding for the first code fence or unusual space in a text, and a clean copy: fences and zero-width
@@ -12,7 +12,7 @@ pub(super) fn find(source: &SourceText) -> Option<(Finding, String)> {
         if line.trim_start().starts_with("```") {
             let at = start..start + line.trim_end().len();
             let (message, help) = ("invalid YAML: a Markdown code fence", "delete this line");
-            first.get_or_insert_with(|| source.finding(Code::InvalidYaml, Some(at), message, help));
+            first.get_or_insert_with(|| source.invalid_yaml(at, message, help));
             clean.push('\n');
         } else {
             let before_comment = line.split('#').next().unwrap_or_default();
@@ -22,9 +22,7 @@ pub(super) fn find(source: &SourceText) -> Option<(Finding, String)> {
                 let at = start + at..start + at + odd.len_utf8();
                 let message = format!("invalid YAML: {} (U+{:04X})", name(odd), u32::from(odd));
                 let help = "replace each one with a plain space, or delete it if it has no width";
-                first.get_or_insert_with(|| {
-                    source.finding(Code::InvalidYaml, Some(at), message, help)
-                });
+                first.get_or_insert_with(|| source.invalid_yaml(at, message, help));
             }
             clean += &line.replace(ZERO_WIDTH, "").replace(is_odd_space, " ");
         }

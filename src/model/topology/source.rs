@@ -67,6 +67,15 @@ impl SourceText {
         finding.at.extend(at.into_iter().map(|at| self.location(at)));
         finding
     }
+
+    pub(super) fn invalid_yaml(
+        &self,
+        at: Range<usize>,
+        message: impl Into<Text>,
+        help: &str,
+    ) -> Finding {
+        self.finding(Code::InvalidYaml, Some(at), message, help)
+    }
 }
 
 impl TextPosition {

@@ -150,20 +150,23 @@ fn driver(file: &Topology, out: &mut TopologyFindings) {
         out.report(Code::InconsistentDriverConfig, ["/driver/kind"], message, help);
     }
     for (name, program) in driver.exec.iter().flat_map(|exec| exec.programs()) {
-        if program.is_some_and(|program| program.first().is_none_or(String::is_empty)) {
-            let message = format!("the `{name}` action has no program");
-            let help = format!("write a program and its arguments: `{name}: [./{name}.sh]`");
-            out.report(
-                Code::InconsistentDriverConfig,
-                [&format!("/driver/exec/{name}/0")],
-                message,
-                help,
-            );
+        if let Some(program) = program {
+            command("/driver/exec", name, "action", program, out);
         }
     }
 
     if driver.kind == DriverKind::Process {
         directories_of_process_driver(file, out);
+    }
+}
+
+/// Checks that the action or hook `name` in a section begins with a program.
+fn command(section: &str, name: &str, kind: &str, words: &[String], out: &mut TopologyFindings) {
+    if words.first().is_none_or(String::is_empty) {
+        let message = format!("the `{name}` {kind} has no program");
+        let help = format!("write a program and its arguments: `{name}: [./{name}.sh]`");
+        let at = format!("{section}/{name}/0");
+        out.report(Code::InconsistentDriverConfig, [&at], message, help);
     }
 }
 

@@ -51,12 +51,7 @@ impl PositionTree {
                 }
                 (event, at) if event.is_node() => {
                     let message = "the file has more than one YAML document";
-                    return Err(source.finding(
-                        Code::InvalidYaml,
-                        Some(at),
-                        message,
-                        "keep one of them",
-                    ));
+                    return Err(source.invalid_yaml(at, message, "keep one of them"));
                 }
                 _ => {}
             }
@@ -131,7 +126,7 @@ impl<'t> PositionReader<'t> {
                 let at = error.marker().byte_offset().unwrap_or(end);
                 let help = "check the indentation, the quotes, and the previous line";
                 let message = format!("invalid YAML: {}", error.info());
-                Err(self.source.finding(Code::InvalidYaml, Some(at..at), message, help))
+                Err(self.source.invalid_yaml(at..at, message, help))
             }
             None => Ok((Event::stream_end(), end..end)),
         }
@@ -147,9 +142,8 @@ impl<'t> PositionReader<'t> {
         let mut node = PositionTree { source, value: at.clone(), ..PositionTree::default() };
         if depth > MAX_DEPTH {
             let message = format!("the YAML is nested more than {MAX_DEPTH} levels deep");
-            return Err(self.source.finding(
-                Code::InvalidYaml,
-                Some(at),
+            return Err(self.source.invalid_yaml(
+                at,
                 message,
                 "a topology file needs only six levels",
             ));
@@ -199,7 +193,7 @@ impl<'t> PositionReader<'t> {
 
         let message = "YAML aliases expand the file to more than 2 MiB";
         let help = "use fewer aliases: settings for all members belong in the top-level `host`";
-        Err(self.source.finding(Code::InvalidYaml, Some(at.clone()), message, help))
+        Err(self.source.invalid_yaml(at.clone(), message, help))
     }
 
     /// Returns the next item of a list or mapping, or `None` at its end.

@@ -5,7 +5,7 @@ use crate::base::finding::Code;
 use crate::model::topology::api_version::ApiVersion;
 use crate::model::topology::connect::Credentials;
 use crate::model::topology::findings::TopologyFindings;
-use crate::model::topology::{BackupPolicy, Connect, DriverKind, Hooks, Topology};
+use crate::model::topology::{BackupPolicy, Connect, DriverKind, Topology};
 
 /// `version` is the one that the file states.
 pub(in crate::model::topology) fn options(
@@ -14,7 +14,9 @@ pub(in crate::model::topology) fn options(
     out: &mut TopologyFindings,
 ) {
     policy(file, version, out);
-    hooks(&file.hooks, out);
+    for (hook, program) in file.hooks.programs() {
+        super::command("/hooks", hook.into(), "hook", program, out);
+    }
     ssh_access(&file.connect, out);
 }
 
@@ -49,19 +51,6 @@ fn policy(
     {
         let help = "add `backupDir: backups`: a directory, relative to this file";
         out.report(Code::MissingField, ["/policy/backup"], "missing field `backupDir`", help);
-    }
-}
-
-fn hooks(hooks: &Hooks, out: &mut TopologyFindings) {
-    for (hook, program) in hooks.programs() {
-        if program.first().is_none_or(String::is_empty) {
-            out.report(
-                Code::InconsistentDriverConfig,
-                [&format!("/hooks/{hook}/0")],
-                format!("the `{hook}` hook has no program"),
-                format!("write a program and its arguments: `{hook}: [./{hook}.sh]`"),
-            );
-        }
     }
 }
 
