@@ -52,6 +52,7 @@ pub(crate) use rules::{
 };
 pub(crate) use setting_name::SettingName;
 pub(crate) use setting_syntax::{SettingLocation, SettingSyntax};
+pub(crate) use systemd::environment_file::is_name as is_variable_name;
 pub(crate) use systemd::hardening::{SystemdCredential, UnitHardening};
 pub(crate) use systemd::manager::SystemdManager;
 pub(crate) use systemd::service::SystemdService;
@@ -156,6 +157,13 @@ impl StoredSettings {
             }
         }
         Ok(())
+    }
+}
+
+impl StoredSetting {
+    /// A setting whose value is in the same file that a change would be written to.
+    fn new(value: impl Into<String>, place: SettingLocation) -> Self {
+        Self { value: value.into(), file: place.file.clone(), place }
     }
 }
 

@@ -89,24 +89,20 @@ impl ConfigFile {
             let Some(path) = path_of(flag) else { continue };
             let Some(node) = root.at(&path) else { continue };
 
-            match value_of(node, key.flag_type()) {
-                Some(value) => self.add(key, value),
+            let value = match value_of(node, key.flag_type()) {
+                Some(value) => value,
                 // Only 3.4 reads `log-output`, which older files have as a string.
-                None if key.flag_type().is_none() || flag == "log-output" => {}
+                None if key.flag_type().is_none() || flag == "log-output" => continue,
                 None => {
                     let name = path.join(": ");
                     self.add_fault(format!("`{name}` must be {}", described(key.flag_type())));
                     // Keep the text anyway: the intended value is still useful, for example as the name of a
                     // member.
-                    self.add(key, node.text().unwrap_or_default().to_owned());
+                    node.text().unwrap_or_default().to_owned()
                 }
-            }
+            };
+            self.settings.insert(key, StoredSetting::new(value, self.place.clone()));
         }
-    }
-
-    fn add(&mut self, key: SettingName, value: String) {
-        let (file, place) = (self.place.file.clone(), self.place.clone());
-        self.settings.insert(key, StoredSetting { value, file, place });
     }
 
     fn add_fault(&mut self, why: String) {

@@ -93,8 +93,7 @@ impl FlagType {
     /// Returns the type of a flag, ignoring any `experimental-` prefix. Returns `None` for an unknown flag.
     pub(super) fn of_flag(flag: &str) -> Option<Self> {
         let flag = flag.strip_prefix("experimental-").unwrap_or(flag);
-        let has_flag = |(_, flags): &&(Self, &str)| flags.split(' ').any(|known| known == flag);
-        FLAGS.iter().find(has_flag).map(|(kind, _)| *kind)
+        FLAGS.iter().find(|(_, flags)| lists(flags, flag)).map(|(kind, _)| *kind)
     }
 
     /// Guesses the type of an unknown flag from its value.
@@ -171,7 +170,6 @@ fn is_gate(word: &str) -> bool {
 /// Checks a flag's value. If etcd would exit on it, returns a description of the valid values.
 pub(super) fn expected(flag: &str, value: &str, version: Option<Version>) -> Option<&'static str> {
     let flag = flag.strip_prefix("experimental-").unwrap_or(flag);
-    let is_one_of = |words: &str, value: &str| words.split(' ').any(|word| word == value);
 
     let (fits, expected) = match (FlagType::of_flag(flag)?, flag) {
         (FlagType::Boolean, _) => (boolean(value).is_some(), "`true` or `false`"),
@@ -201,14 +199,14 @@ pub(super) fn expected(flag: &str, value: &str, version: Option<Version>) -> Opt
             (value.split(',').all(is_url), "a list of URLs such as `http://127.0.0.1:2381`")
         }
         (_, "auto-compaction-mode") => {
-            (is_one_of("periodic revision", value), "`periodic` or `revision`")
+            (lists("periodic revision", value), "`periodic` or `revision`")
         }
         (_, "auto-compaction-retention") => (
             value.parse::<u64>().is_ok() || nanoseconds(value).is_some(),
             "a whole number, or a duration such as `30m` or `24h`",
         ),
         (_, "tls-min-version" | "tls-max-version") => {
-            (is_one_of("TLS1.2 TLS1.3", value), "`TLS1.2` or `TLS1.3`")
+            (lists("TLS1.2 TLS1.3", value), "`TLS1.2` or `TLS1.3`")
         }
         (_, "auth-token") => {
             (is_token_provider(value), "`simple`, or `jwt` with options such as `jwt,pub-key=FILE`")
@@ -217,19 +215,19 @@ pub(super) fn expected(flag: &str, value: &str, version: Option<Version>) -> Opt
             value.split(',').filter(|word| !word.is_empty()).all(is_gate),
             "a list of etcd's feature gates, such as `InitialCorruptCheck=true`",
         ),
-        (_, "logger") => (is_one_of("zap capnslog", value), "`zap`"),
+        (_, "logger") => (lists("zap capnslog", value), "`zap`"),
         (_, "v2-deprecation") => (
-            is_one_of("not-yet write-only write-only-drop-data write-only-skip-check gone", value),
+            lists("not-yet write-only write-only-drop-data write-only-skip-check gone", value),
             "`not-yet`, `write-only`, `write-only-drop-data`, `write-only-skip-check` or `gone`",
         ),
-        (_, "log-format") => (is_one_of("json console", value), "`json` or `console`"),
+        (_, "log-format") => (lists("json console", value), "`json` or `console`"),
         (_, "log-level")
             if value.eq_ignore_ascii_case("warning") && version >= Some(Version::new(3, 7, 0)) =>
         {
             return None;
         }
         (_, "log-level") => (
-            is_one_of("debug info warn error dpanic panic fatal", &value.to_lowercase()),
+            lists("debug info warn error dpanic panic fatal", &value.to_lowercase()),
             "`debug`, `info`, `warn`, `error`, `panic` or `fatal`",
         ),
         (FlagType::List | FlagType::Directory | FlagType::Text, _) => return None,
@@ -299,4 +297,9 @@ pub(super) fn duration(nanoseconds: i128) -> String {
         Some((unit, scale)) => format!("{}{unit}", nanoseconds / i128::from(*scale)),
         None => "0s".to_owned(),
     }
+}
+
+/// Whether `word` is one of `words`, which spaces separate.
+pub(super) fn lists(words: &str, word: &str) -> bool {
+    words.contains(word) && words.split(' ').any(|listed| listed == word)
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::base::url::{Url, Urls};
-use crate::model::etcd_config::{SettingMistake, SettingName, SettingValues};
+use crate::model::etcd_config::{SettingMistake, SettingName, SettingValues, urls};
 
 const LIST: &str = "ETCD_INITIAL_CLUSTER";
 
@@ -27,7 +27,7 @@ impl InitialCluster {
             let (name, url) = entry.split_once('=')?;
             Some((name.trim().to_owned(), Url::parse(url.trim()).ok()?))
         });
-        let peer_urls = Urls::from_setting(get(SettingName::PEER_URLS.as_str())).valid().collect();
+        let peer_urls = urls(settings, &SettingName::PEER_URLS).valid().collect();
         Self {
             entries: entries.collect(),
             name: settings.get(&SettingName::NAME).map_or("default", String::as_str).to_owned(),

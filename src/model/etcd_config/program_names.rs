@@ -28,6 +28,11 @@ impl ProgramKind {
             _ => Self::Other,
         }
     }
+
+    /// Whether it only starts the program that its arguments name.
+    pub(super) const fn is_launcher(self) -> bool {
+        matches!(self, Self::Shell | Self::Env | Self::Scheduler)
+    }
 }
 
 /// Whether this first argument makes etcd a proxy, which is not a member.

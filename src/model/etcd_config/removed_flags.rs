@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use crate::base::finding::{Code, Finding};
 use crate::base::version::Version;
 use crate::model::etcd_config::SettingName;
+use crate::model::etcd_config::flag_types::lists;
 
 /// Flags without a successor, by the minor version of etcd 3 that removed them.
 const DROPPED: [(u16, &str); 3] = [
@@ -291,8 +292,4 @@ fn experimental_forms(flag: &str, value: &str, version: Version) -> Vec<String> 
 fn pairs(value: &str) -> impl Iterator<Item = (&str, &str)> {
     let pairs = value.split(',').map(|part| part.split_once('=').unwrap_or((part, "")));
     pairs.map(|(name, value)| (name.trim(), value.trim()))
-}
-
-fn lists(flags: &str, flag: &str) -> bool {
-    flags.contains(flag) && flags.split(' ').any(|name| name == flag)
 }

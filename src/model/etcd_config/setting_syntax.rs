@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use crate::model::etcd_config::SettingName;
 use crate::model::etcd_config::compose::env_file;
 use crate::model::etcd_config::config_file::keys;
-use crate::model::etcd_config::text::quoting::{Quote, Quoting};
+use crate::model::etcd_config::text::quoting::{Quote, Quoting, unit_word};
 use crate::model::etcd_config::text::yaml;
 
 /// The file and the syntax in which a setting is written.
@@ -95,9 +95,6 @@ impl SettingLocation {
 impl SettingSyntax {
     /// Formats a setting on one line, as a person would write it in this syntax.
     pub(crate) fn line(&self, key: &SettingName, value: &str) -> String {
-        let in_unit = |text: &str| {
-            Quoting::UnitWord.word(Quote::None, &Quoting::Specifiers.word(Quote::None, text))
-        };
         let unexpanded = Quoting::Variables.word(Quote::None, value);
         let flag = key.flag().map_or_else(|| key.to_string(), |flag| format!("--{flag}"));
 
@@ -105,12 +102,12 @@ impl SettingSyntax {
             Self::EnvironmentFile => {
                 format!("{key}={}", Quoting::FileValue.word(Quote::None, value))
             }
-            Self::Environment => format!("Environment={}", in_unit(&format!("{key}={value}"))),
-            Self::ExecStart => format!("{flag}={}", in_unit(&unexpanded)),
-            Self::Assignment => format!("{key}={}", in_unit(&unexpanded)),
+            Self::Environment => format!("Environment={}", unit_word(&format!("{key}={value}"))),
+            Self::ExecStart => format!("{flag}={}", unit_word(&unexpanded)),
+            Self::Assignment => format!("{key}={}", unit_word(&unexpanded)),
             Self::Script => format!("{flag}={}", Quoting::ShellWord.word(Quote::None, value)),
             Self::EnvFile | Self::Engine => format!("{key}={value}"),
-            Self::EnvOption => format!("--env {key}={}", in_unit(&unexpanded)),
+            Self::EnvOption => format!("--env {key}={}", unit_word(&unexpanded)),
             Self::ScriptEnvOption => {
                 format!("--env {key}={}", Quoting::ShellWord.word(Quote::None, value))
             }

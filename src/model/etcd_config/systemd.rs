@@ -2,7 +2,7 @@
 
 pub(super) mod container;
 mod environment;
-mod environment_file;
+pub(super) mod environment_file;
 mod exec_start;
 pub(super) mod hardening;
 pub(super) mod manager;

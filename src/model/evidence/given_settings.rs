@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::url::{Url, UrlSet, Urls};
 use crate::model::cluster::member::MemberId;
-use crate::model::etcd_config::{SettingName, SettingValues};
+use crate::model::etcd_config::{SettingName, SettingValues, is_variable_name};
 use crate::model::evidence::closed_listeners::{ClosedListeners, lists_of};
 use crate::model::evidence::hosts::{listeners_of, variables};
 use crate::model::evidence::recorded_secrets::{self, RecordedSecret, Redact, without_digest};
@@ -32,9 +32,7 @@ pub(crate) struct ChangedSetting {
 /// Returns the settings of an entry, without the values of its secrets.
 pub(crate) fn settings_of(entry: &MemberSpec) -> SettingValues {
     let mut values = variables(entry);
-    values.extend(
-        entry.own_listeners().map(|(name, urls)| (SettingName::named(name), urls.to_string())),
-    );
+    values.extend(lists_of(entry).into_iter().map(|(key, urls)| (key, urls.to_string())));
     secret_values::withhold(&mut values);
     values
 }
@@ -249,8 +247,5 @@ impl Redact for GivenSettings {
 /// Whether a recorded setting may be removed from a host. Others can write the record, so only names that are valid in
 /// `host.env` qualify.
 pub(super) fn may_be_removed(key: &SettingName) -> bool {
-    let name = key.as_str();
-    name.starts_with(|first: char| !first.is_ascii_digit())
-        && name.chars().all(|letter| letter.is_ascii_alphanumeric() || letter == '_')
-        && identity(name).is_none()
+    is_variable_name(key.as_str()) && identity(key.as_str()).is_none()
 }

@@ -245,8 +245,7 @@ impl ComposeServiceDefinition {
     fn set(&mut self, name: String, value: Result<String, String>, place: SettingLocation) {
         match value {
             Ok(value) => {
-                self.environment
-                    .insert(name, StoredSetting { value, file: place.file.clone(), place });
+                self.environment.insert(name, StoredSetting::new(value, place));
             }
             Err(why) => self.doubt(&place.file, &why),
         }

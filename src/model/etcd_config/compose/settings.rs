@@ -149,11 +149,7 @@ fn stored(
     }
 
     let mut add = |key: SettingName, value: &str, field: &str| {
-        let place = place_of(field);
-        settings.insert(
-            key,
-            StoredSetting { value: value.to_owned(), file: place.file.clone(), place },
-        );
+        settings.insert(key, StoredSetting::new(value, place_of(field)));
     };
     for flag in &flags.all {
         add(flag.key.clone(), &flag.value, service.locate(flag.last_index()).0);

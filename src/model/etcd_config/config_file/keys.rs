@@ -60,7 +60,7 @@ pub(in crate::model::etcd_config) fn line(key: &SettingName, value: &str) -> Str
 /// Returns the key path of a flag in the configuration file, or `None` if the flag has no key.
 pub(super) fn path_of(flag: &str) -> Option<Vec<&str>> {
     let path = PATHS.iter().find(|(name, _)| *name == flag).map_or(flag, |(_, path)| path);
-    let has_key = !flag.is_empty() && !WITHOUT_KEY.split(' ').any(|name| name == flag);
+    let has_key = !flag.is_empty() && !flag_types::lists(WITHOUT_KEY, flag);
     has_key.then(|| path.split(' ').collect())
 }
 

@@ -83,9 +83,7 @@ impl ContainerCommand {
         }
 
         let place = SettingLocation::new(&self.owner, SettingSyntax::Engine);
-        let setting = |(key, value)| {
-            (key, StoredSetting { value, file: self.owner.clone(), place: place.clone() })
-        };
+        let setting = |(key, value)| (key, StoredSetting::new(value, place.clone()));
         let mut values = of_process(&self.words, &self.environment, |_| true);
         values.insert(SettingName::IMAGE, self.image.clone());
         let settings = values.into_iter().map(setting).collect();

@@ -97,7 +97,7 @@ fn may_run_etcd(container: &YamlNode) -> bool {
     match words.first().map(|word| ProgramKind::named(word)) {
         Some(ProgramKind::Etcd) => true,
         Some(ProgramKind::Tool) => false,
-        Some(ProgramKind::Shell | ProgramKind::Env | ProgramKind::Scheduler) if words.len() > 2 => {
+        Some(kind) if kind.is_launcher() && words.len() > 2 => {
             program_names::mentions_etcd(&words.join(" "))
         }
         _ => has_image,
@@ -172,9 +172,7 @@ fn stored(
 ) -> StoredSettings {
     let mut settings = BTreeMap::new();
     let mut add = |key: SettingName, value: &str, syntax: SettingSyntax| {
-        let (value, file) = (value.to_owned(), path.to_owned());
-        settings
-            .insert(key, StoredSetting { value, file, place: SettingLocation::new(path, syntax) });
+        settings.insert(key, StoredSetting::new(value, SettingLocation::new(path, syntax)));
     };
 
     let mut of_etcd = 0;

@@ -89,7 +89,7 @@ impl EnvironmentFile {
 }
 
 /// Whether systemd and shells take this as the name of a variable.
-pub(super) fn is_name(text: &str) -> bool {
+pub(crate) fn is_name(text: &str) -> bool {
     text.starts_with(|c: char| !c.is_ascii_digit()) && text.chars().all(is_in_name)
 }
 

@@ -232,11 +232,9 @@ fn credentials(unit: &LoadedUnit) -> BTreeMap<String, SystemdCredential> {
 mod tests {
     use super::*;
     use crate::model::etcd_config::fixture::Host;
-    use crate::model::etcd_config::fixture::UNIT;
 
     fn sandbox(lines: &str) -> UnitHardening {
-        let unit = format!("[Service]\nExecStart=/usr/bin/etcd\n{lines}");
-        Host::new(&[(UNIT, &unit)]).service().unwrap().sandbox
+        Host::with_unit(&format!("ExecStart=/usr/bin/etcd\n{lines}")).service().unwrap().sandbox
     }
 
     #[test]

@@ -138,13 +138,7 @@ fn program_of(command: &str, directory: &str, disk: &DiskOverlay) -> (String, Op
     let words = program_names::rough_words(command)
         .map(|word| word.trim_start_matches(['@', '-', '+', '!']));
     let mut words = words.enumerate().filter(|(index, word)| *index == 0 || word.contains('/'));
-    let is_step = |word| {
-        matches!(
-            ProgramKind::named(word),
-            ProgramKind::Shell | ProgramKind::Env | ProgramKind::Scheduler
-        )
-    };
-    match words.find(|(_, word)| !is_step(word)) {
+    match words.find(|(_, word)| !ProgramKind::named(word).is_launcher()) {
         Some((_, name)) => find_program(name, None, directory, disk),
         None => (String::new(), None),
     }

@@ -1,7 +1,5 @@
 //! Finds a unit's file and its drop-ins, in the order of `systemd.unit(5)`.
 
-use std::collections::BTreeMap;
-
 use crate::model::etcd_config::disk_overlay::{DiskOverlay, file_name, may_edit};
 use crate::model::etcd_config::systemd::container::quadlet::QuadletSource;
 use crate::model::etcd_config::systemd::specifiers::{Specifiers, UnitName};
@@ -74,7 +72,6 @@ impl<'a> LoadedUnit<'a> {
             None => vec![main?],
         };
 
-        let drop_ins = drop_ins.into_iter().filter(|file| file.real_path != "/dev/null");
         let files: Vec<FetchedFile> = own.into_iter().chain(drop_ins).collect();
         let parsed = unit_file::sections(&files, "Service");
         Some(Self { specifiers, files, quadlet, parsed, names })
@@ -175,13 +172,8 @@ fn hides_generated(file: &FetchedFile) -> bool {
 /// same name, only the first one found counts.
 fn drop_ins(names: &[UnitName], disk: &DiskOverlay) -> Vec<FetchedFile> {
     let of_names = names.iter().map(|&name| drop_in_folders(name));
-    let mut by_name = BTreeMap::new();
-    for folders in of_names.chain([vec!["service.d".to_owned()]]) {
-        for file in search(&folders, "/*.conf", disk) {
-            by_name.entry(file_name(&file.path).to_owned()).or_insert(file);
-        }
-    }
-    by_name.into_values().collect()
+    let all = of_names.chain([vec!["service.d".to_owned()]]);
+    unit_file::drop_ins_in_effect(all.flat_map(|folders| search(&folders, "/*.conf", disk)))
 }
 
 /// Returns a unit's drop-in directories. For `a-b@c.service` these are its own, then those of `a-b@.service`,

@@ -1,7 +1,9 @@
 //! Reads and edits one section of a unit file or drop-in, by the rules of systemd's `conf-parser.c`.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 
+use crate::model::etcd_config::disk_overlay::file_name;
 use crate::model::etcd_config::text::lines;
 use crate::model::etcd_config::text::lines::is_space;
 use crate::model::etcd_config::text::quoting::Quoting;
@@ -128,4 +130,13 @@ fn trimmed(text: &TracedText) -> TracedText {
 /// Whether the value of a boolean directive is true.
 pub(super) fn is_yes(value: &str) -> bool {
     matches!(value.to_lowercase().as_str(), "1" | "yes" | "y" | "true" | "t" | "on")
+}
+
+/// Sorts drop-ins by their file names. The first of each name hides the others, and a link to `/dev/null` masks it.
+pub(super) fn drop_ins_in_effect(found: impl Iterator<Item = FetchedFile>) -> Vec<FetchedFile> {
+    let mut by_name = BTreeMap::new();
+    for file in found {
+        by_name.entry(file_name(&file.path).to_owned()).or_insert(file);
+    }
+    by_name.into_values().filter(|file| file.real_path != "/dev/null").collect()
 }

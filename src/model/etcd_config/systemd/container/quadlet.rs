@@ -1,8 +1,8 @@
 //! A `.container` file, from which podman generates a unit: see `podman-systemd.unit(5)`.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
-use crate::model::etcd_config::disk_overlay::{DiskOverlay, absolute, file_name};
+use crate::model::etcd_config::disk_overlay::{DiskOverlay, absolute};
 use crate::model::etcd_config::systemd::container::run_command;
 use crate::model::etcd_config::systemd::container::run_command::{RunCommand, RunOption};
 use crate::model::etcd_config::systemd::unit_file::{Directive, UnitFile, is_yes, sections};
@@ -180,15 +180,9 @@ fn with_drop_ins(stem: &str, kind: &str, disk: &DiskOverlay) -> Vec<FetchedFile>
 
     let prefixes = stem.rmatch_indices(['-', '@']).filter_map(|(at, _)| stem.get(..=at));
     let names = [stem.as_str()].into_iter().chain(prefixes).map(|name| format!("{name}.{kind}"));
-    let mut by_name = BTreeMap::new();
-    for name in names.chain([kind.to_owned()]) {
-        for file in search(&format!("{name}.d/*.conf"), disk) {
-            by_name.entry(file_name(&file.path).to_owned()).or_insert(file);
-        }
-    }
-
-    let drop_ins = by_name.into_values().filter(|file| file.real_path != "/dev/null");
-    [main].into_iter().chain(drop_ins).collect()
+    let names = names.chain([kind.to_owned()]);
+    let found = names.flat_map(|name| search(&format!("{name}.d/*.conf"), disk));
+    [main].into_iter().chain(unit_file::drop_ins_in_effect(found)).collect()
 }
 
 fn search(pattern: &str, disk: &DiskOverlay) -> Vec<FetchedFile> {

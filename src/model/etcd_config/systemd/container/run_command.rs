@@ -114,11 +114,7 @@ impl RunCommand {
             _ if self.is_proxy() => false,
             Some(ProgramKind::Etcd) => true,
             Some(ProgramKind::Tool) => false,
-            Some(ProgramKind::Shell | ProgramKind::Env | ProgramKind::Scheduler)
-                if program_names::mentions_etcd(&command) =>
-            {
-                true
-            }
+            Some(kind) if kind.is_launcher() && program_names::mentions_etcd(&command) => true,
             Some(ProgramKind::Shell)
                 if program_names::rough_words(&command)
                     .any(|word| ProgramKind::named(word) == ProgramKind::Tool) =>

@@ -17,7 +17,7 @@ impl SettingLocator<'_> {
     ) {
         for name in container.passed_on.iter().filter(|name| name.starts_with("ETCD_")) {
             let place = self.environment.place_of(name, self.unit);
-            let unset = StoredSetting { value: String::new(), file: place.file.clone(), place };
+            let unset = StoredSetting::new("", place);
             settings.entry(SettingName::from_variable(name)).or_insert(unset);
         }
 
