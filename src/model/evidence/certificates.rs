@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use strum::IntoEnumIterator as _;
 
 use crate::base::amount::{date, day, seconds};
 use crate::base::finding::{Code, Finding};
@@ -237,13 +238,7 @@ impl Certificates {
                 .help("check that its certificate and key are readable, and belong together");
             Some(finding)
         });
-        let unfit = [
-            PeerCertificateDefect::Name,
-            PeerCertificateDefect::ServerAuth,
-            PeerCertificateDefect::ClientAuth,
-        ]
-        .into_iter()
-        .filter_map(|lack| self.warning_of(lack, live));
+        let unfit = PeerCertificateDefect::iter().filter_map(|lack| self.warning_of(lack, live));
 
         unusable
             .chain(unfit)

@@ -26,6 +26,7 @@ pub struct PeerIssuers(pub(crate) BTreeMap<MemberId, CertificateParty>);
     Deserialize,
     JsonSchema,
     strum::Display,
+    strum::EnumIter,
 )]
 #[serde(rename_all = "camelCase")]
 #[schemars(rename = "Lack")]

@@ -244,9 +244,7 @@ impl SettingsBase {
         entry: &'e MemberSpec,
     ) -> Cow<'e, MemberSpec> {
         let mut values = self.restored(id, entry);
-        values.extend(
-            self.kept_quotas.get(&id).map(|quota| (SettingName::named(QUOTA), quota.clone())),
-        );
+        values.extend(self.kept_quota(id));
 
         let mut entry = Cow::Borrowed(entry);
         for (key, value) in values {
@@ -283,9 +281,7 @@ impl SettingsBase {
     /// Returns the settings that a member's start writes or reverts, with their recorded originals.
     pub(crate) fn managed(&self, id: MemberId, entry: &MemberSpec) -> ManagedSettings {
         let mut named = settings_of(entry);
-        named.extend(
-            self.kept_quotas.get(&id).map(|quota| (SettingName::named(QUOTA), quota.clone())),
-        );
+        named.extend(self.kept_quota(id));
         ManagedSettings { named, dropped: self.dropped(id, entry), recorded: self.originals_of(id) }
     }
 
@@ -325,6 +321,10 @@ impl SettingsBase {
         if let Some(why) = setting.left_alone {
             self.left_alone.entry(id).or_default().insert(key.clone(), why);
         }
+    }
+
+    fn kept_quota(&self, id: MemberId) -> Option<(SettingName, String)> {
+        Some((SettingName::named(QUOTA), self.kept_quotas.get(&id)?.clone()))
     }
 }
 

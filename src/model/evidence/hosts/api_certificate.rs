@@ -66,10 +66,8 @@ impl HostFacts {
         };
 
         // Without a CA file, etcd asks for no certificate.
-        let settings = self.running().cloned().or_else(|| self.settings())?;
-        let ca_path = self.supervisor.host_path(settings.get("ETCD_TRUSTED_CA_FILE")?)?;
-        let has_signed = |ca| own.all().any(|link| link.is_issued_by(ca));
-        if self.certificate_at(&ca_path).is_some_and(|trusted| !trusted.all().any(has_signed)) {
+        let ca_path = self.file_in_use("ETCD_TRUSTED_CA_FILE")?;
+        if self.certificate_at(&ca_path).is_some_and(|cas| own.issuers_in(cas).next().is_none()) {
             return Some(format!("is not signed by a CA in `{ca_path}`"));
         }
 

@@ -148,8 +148,7 @@ impl Certificate {
         if self.der.is_empty() || other.der.is_empty() {
             return !self.subject.is_unlike(&other.subject);
         }
-        self.der == other.der
-            || self.public_key().is_some_and(|key| Some(key) == other.public_key())
+        self.der == other.der || self.has_key_of(other)
     }
 
     /// Returns the `SubjectPublicKeyInfo`, in DER.
@@ -224,6 +223,15 @@ impl Certificate {
         self.issuer.name == ca.subject.name && self.has_signature_of(ca).unwrap_or(ids_fit)
     }
 
+    /// Returns the CAs in `file` that have signed this certificate, or one of its intermediates.
+    pub(super) fn issuers_in<'c>(&'c self, file: &'c Self) -> impl Iterator<Item = &'c Self> {
+        file.all().filter(|ca| self.all().any(|link| link.is_issued_by(ca)))
+    }
+
+    pub(super) fn is_valid_at(&self, now: i64) -> bool {
+        (self.begins..=self.expires).contains(&now)
+    }
+
     /// Whether `ca` signed this certificate. Returns `None` if the algorithm is unsupported, or if an earlier release
     /// recorded the certificates.
     fn has_signature_of(&self, ca: &Self) -> Option<bool> {
@@ -235,8 +243,7 @@ impl Certificate {
     }
 
     fn verify_signature(&self, ca: &Self) -> Option<bool> {
-        let (own_der, ca_der) =
-            (BASE64_STANDARD.decode(&self.der).ok()?, BASE64_STANDARD.decode(&ca.der).ok()?);
+        let (own_der, ca_der) = (self.to_der(), ca.to_der());
         let (_, own) = parse_x509_certificate(&own_der).ok()?;
         let (_, ca) = parse_x509_certificate(&ca_der).ok()?;
         let (key, signed) = (ca.public_key(), own.tbs_certificate.as_ref());

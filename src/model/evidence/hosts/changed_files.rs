@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::base::finding::{Code, Finding};
 use crate::base::text::listed;
 use crate::model::cluster::member::Name;
-use crate::model::etcd_config::{SettingName, SettingValues};
+use crate::model::etcd_config::SettingValues;
 use crate::model::evidence::hosts::api_server::restart_pods;
 use crate::model::evidence::hosts::{
     Certificate, ChangedFile, EtcdStarter, FileChange, HostFacts, Supervisor,
@@ -121,7 +121,7 @@ impl HostFacts {
         let (path, changed, authorities) = self.changed_authorities(PEER_CA)?;
         let own = self.certificate_at(&self.file_in_use("ETCD_PEER_CERT_FILE")?)?;
         let is_new = |it: &Certificate| it.begins > changed.process_start;
-        let oldest = issuers(own, authorities).min_by_key(|ca| ca.begins)?;
+        let oldest = own.issuers_in(authorities).min_by_key(|ca| ca.begins)?;
         (is_new(own) && is_new(oldest))
             .then(|| UntrustedAuthority { path, name: oldest.subject.name.clone() })
     }
@@ -134,10 +134,9 @@ impl HostFacts {
     ) -> Option<UntrustedAuthority> {
         let (path, _, authorities) = self.changed_authorities(CLIENT_CA)?;
         let (values, now) = (self.settings_in_use()?, self.readiness.time?);
-        let is_valid = |it: &Certificate| (it.begins..=it.expires).contains(&now);
-        let has_other_rules = ["ETCD_CLIENT_CRL_FILE", "ETCD_CLIENT_CERT_ALLOWED_HOSTNAME"]
-            .into_iter()
-            .any(|key| values.contains_key(&SettingName::named(key)));
+        let is_valid = |it: &Certificate| it.is_valid_at(now);
+        let has_other_rules = values.contains_key("ETCD_CLIENT_CRL_FILE")
+            || values.contains_key("ETCD_CLIENT_CERT_ALLOWED_HOSTNAME");
 
         let certificates: Vec<&Certificate> = match rejected {
             RejectedClient::Own(own) => vec![own.as_ref()],
@@ -147,7 +146,7 @@ impl HostFacts {
             }
         };
         let fit = certificates.into_iter().filter(|it| it.is_for_clients && it.all().all(is_valid));
-        let issuer = fit.flat_map(|it| issuers(it, authorities)).find(|ca| is_valid(ca))?;
+        let issuer = fit.flat_map(|it| it.issuers_in(authorities)).find(|ca| is_valid(ca))?;
         let name = issuer.subject.name.clone();
         (!has_other_rules).then_some(UntrustedAuthority { path, name })
     }
@@ -160,7 +159,7 @@ impl HostFacts {
         Some((path, *changed, content))
     }
 
-    fn file_in_use(&self, setting: &str) -> Option<String> {
+    pub(super) fn file_in_use(&self, setting: &str) -> Option<String> {
         self.supervisor.host_path(self.settings_in_use()?.get(setting)?)
     }
 }
@@ -178,14 +177,6 @@ impl Supervisor {
             EtcdStarter::Container(engine, name) => format!("sudo {engine} restart {name}"),
         })
     }
-}
-
-/// Returns the CAs in a file that have signed a certificate, or one of its intermediates.
-fn issuers<'c>(
-    signed: &'c Certificate,
-    file: &'c Certificate,
-) -> impl Iterator<Item = &'c Certificate> {
-    file.all().filter(|ca| signed.all().any(|certificate| certificate.is_issued_by(ca)))
 }
 
 impl UnloadedFile {

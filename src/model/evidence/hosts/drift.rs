@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::base::url::{Url, UrlSet, Urls};
-use crate::model::etcd_config::{SettingName, StoredSettings};
+use crate::model::etcd_config::{SettingName, StoredSettings, urls};
 use crate::model::evidence::closed_listeners::ClosedListeners;
 use crate::model::evidence::hosts::HostFacts;
 use crate::model::evidence::hosts::variables::variables_on;
@@ -55,12 +55,10 @@ impl MemberDrift {
                 listeners.iter().all(|url| present.covers(url))
             };
             // The default listeners are only a guess, unless the process has them.
-            let is_needed = is_own
-                || facts
-                    .running()
-                    .is_some_and(|running| serves(&listed(running.get(&key).map(String::as_str))));
+            let is_needed =
+                is_own || facts.running().is_some_and(|running| serves(&urls(running, &key)));
             let differs = |has: Option<&str>| {
-                let present = &listed(has);
+                let present = &Urls::from_setting(has.unwrap_or_default());
                 (is_needed && !serves(present))
                     || present.iter().any(|url| {
                         closed.contains(&key, url) || (is_own && has_other_scheme(url, listeners))
@@ -132,10 +130,6 @@ fn where_it_differs(
 /// Completes the description of a difference with the file's value.
 fn and_the_file(how: &str, value: &str) -> SettingDrift {
     SettingDrift::Differs(format!("{how}, and the file says {}", shown(Some(value))))
-}
-
-fn listed(urls: Option<&str>) -> Urls {
-    Urls::from_setting(urls.unwrap_or_default())
 }
 
 /// Returns the entry's value for a setting that has a dedicated field, such as `host.dataDir`.

@@ -56,9 +56,8 @@ impl MemberSite {
     /// Whether the data of two sites cannot work together: the clusters differ, one has removed the other, or only one
     /// is `listed`.
     pub(crate) fn is_apart_from(&self, other: &Self, listed: &[LiveMember]) -> bool {
-        let is_listed = |site: &Self| {
-            Some(site.data()?.owner?.member).map(|id| listed.iter().any(|it| it.id == id))
-        };
+        let is_listed =
+            |site: &Self| site.owner().map(|own| listed.iter().any(|it| it.id == own.member));
         self.is_of_other_cluster_than(other)
             || self.has_removed(other)
             || other.has_removed(self)

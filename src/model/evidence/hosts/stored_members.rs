@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use crate::base::url::{Scheme, Url, Urls};
 use crate::model::cluster::member::{ClusterId, MemberId, first_member};
 use crate::model::cluster::observation::{LiveMember, Observation};
-use crate::model::etcd_config::{InitialCluster, SettingName, SettingValues};
+use crate::model::etcd_config::{InitialCluster, SettingName, SettingValues, urls};
 use crate::model::evidence::hosts::{MemberSites, WalOwner};
 
 /// The member lists in one host's database and settings.
@@ -99,8 +99,7 @@ impl MemberSites {
 
 /// Returns the valid client URLs in a member's settings.
 pub(crate) fn advertised_client_urls(settings: &SettingValues) -> Urls {
-    let list = settings.get(&SettingName::ADVERTISE_CLIENT_URLS).map_or("", String::as_str);
-    Urls::from_setting(list).valid().collect()
+    urls(settings, &SettingName::ADVERTISE_CLIENT_URLS).valid().collect()
 }
 
 impl StoredCluster {

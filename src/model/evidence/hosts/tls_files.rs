@@ -2,7 +2,7 @@
 
 use x509_parser::pem::Pem;
 
-use crate::model::etcd_config::{SettingName, SettingValues};
+use crate::model::etcd_config::SettingValues;
 use crate::model::evidence::hosts::Certificate;
 
 /// Words in the names that installers give to a client's certificate: kubeadm's `healthcheck-client.crt`, and
@@ -62,7 +62,7 @@ impl CertificateFile {
     }
 
     fn has_signed(&self, other: &Self) -> bool {
-        other.certificate.all().any(|link| self.certificate.all().any(|own| link.is_issued_by(own)))
+        other.certificate.issuers_in(&self.certificate).next().is_some()
     }
 }
 
@@ -72,9 +72,7 @@ impl TlsFiles {
         settings: &SettingValues,
         on_host: impl Fn(&str) -> Option<String>,
     ) -> Self {
-        let path = |name| {
-            on_host(settings.get(&SettingName::named(name)).filter(|path| !path.is_empty())?)
-        };
+        let path = |name: &str| on_host(settings.get(name).filter(|path| !path.is_empty())?);
         let pair = |certificate, key| {
             Some(KeyPairPaths { certificate: path(certificate)?, key: path(key)? })
         };
@@ -120,9 +118,7 @@ impl TlsFiles {
             usable.filter_map(|file| Some((file, self.purpose_and_key(file)?))).collect();
 
         // An expired certificate is still tried last, because its rejection explains the problem.
-        let is_invalid = |file: &CertificateFile| {
-            !(file.certificate.begins..=file.certificate.expires).contains(&now)
-        };
+        let is_invalid = |file: &CertificateFile| !file.certificate.is_valid_at(now);
         all.sort_by(|(a, of_a), (b, of_b)| (is_invalid(a), of_a).cmp(&(is_invalid(b), of_b)));
         all.dedup_by_key(|(file, _)| file.path.clone());
         all.into_iter().map(|(file, (_, key))| (file, key)).collect()
