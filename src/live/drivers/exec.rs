@@ -24,7 +24,7 @@ use crate::plan::job::Job;
 const SHORT_CHECK: Duration = Duration::from_secs(2);
 
 #[derive(Debug)]
-pub(super) struct ExecDriver {
+pub(in crate::live) struct ExecDriver {
     pub topology: Topology,
     /// The directory of the topology file.
     folder: PathBuf,
@@ -72,7 +72,7 @@ impl ExecDriver {
         self.inspect_within(job, HostWait::Full).await
     }
 
-    pub(super) async fn inspect_within(
+    pub(in crate::live) async fn inspect_within(
         &self,
         job: &Job,
         wait: HostWait,

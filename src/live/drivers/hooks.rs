@@ -7,11 +7,10 @@ use crate::base::awaited::AwaitedGuard;
 use crate::base::finding::{Code, Finding};
 use crate::base::text::Say;
 use crate::live::drivers::run_hook_or_exec::{ProgramInvocation, variables};
-use crate::live::drivers::{HostDriver, Machines, local};
+use crate::live::drivers::{Machines, local};
 use crate::model::topology::Hook;
 use crate::plan::Plan;
 use crate::plan::hooks::{HookCall, PrepareInputs};
-use crate::plan::job::Job;
 
 impl Machines {
     /// Runs a hook of the plan for a member, and passes each line of its output to `say`.
@@ -74,14 +73,6 @@ impl Machines {
 
     pub(super) fn is_runnable(&self, name: &str) -> bool {
         local::is_on_path(&local::program_path(&self.folder, name))
-    }
-
-    /// Checks the etcd binary that the `install` hook has provided, while the member is still running.
-    pub(crate) async fn check_installed(&self, restart: &Job) -> Result<(), Finding> {
-        if let HostDriver::Ssh(ssh) = &self.driver {
-            return ssh.check_installed(&self.revealed(restart)).await;
-        }
-        self.check_start(restart).await
     }
 }
 

@@ -25,7 +25,7 @@ pub(super) async fn run(script: &Script, say: &mut Say<'_>) -> Result<(), Findin
 }
 
 /// Runs a script that only reads, and returns its stdout.
-pub(super) async fn output(script: &Script) -> Result<String, Finding> {
+pub(in crate::live) async fn output(script: &Script) -> Result<String, Finding> {
     let mut output = String::new();
     let on_line = &mut |line: String| output.extend([line.as_str(), "\n"]);
     script.run(READ_TIMEOUT, on_line).await?;
@@ -76,7 +76,10 @@ pub(super) async fn unpack_backup(job: &Job) -> Result<(Job, Option<UnpackedBack
 ///
 /// Returns `None` if the job has no backup on this machine. Unless the restore `runs_locally`, the file may exist only
 /// on the member's host.
-pub(super) fn check_backup(job: &Job, runs_locally: bool) -> Result<Option<BackupFacts>, Finding> {
+pub(in crate::live) fn check_backup(
+    job: &Job,
+    runs_locally: bool,
+) -> Result<Option<BackupFacts>, Finding> {
     match job.op() {
         Op::Restore { from: Origin::Backup { path, sha256 }, .. }
             if runs_locally || Path::new(path).exists() =>

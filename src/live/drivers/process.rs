@@ -35,7 +35,7 @@ use crate::plan::data_owner::{self, InspectedData, WAL_SPACE};
 use crate::plan::job::Job;
 
 #[derive(Debug)]
-pub(super) struct ProcessDriver {
+pub(in crate::live) struct ProcessDriver {
     pub topology: Topology,
     /// The etcd binary.
     etcd: PathBuf,
@@ -98,7 +98,7 @@ impl ProcessDriver {
         local::run(&Script::new(&job, &host), say).await
     }
 
-    pub(super) fn inspect(&self, job: &Job) -> Result<InspectedData, Finding> {
+    pub(in crate::live) fn inspect(&self, job: &Job) -> Result<InspectedData, Finding> {
         let data_dir = self.host(job).data_dir.unwrap_or_default();
         Ok(storage::inspection(data_dir.as_ref(), None)?.into())
     }
@@ -154,7 +154,7 @@ impl ProcessDriver {
     }
 
     /// Refuses a restore if `etcdutl` or disk space is missing, or if the installed etcd cannot serve the backup.
-    pub(super) async fn check_restore(
+    pub(in crate::live) async fn check_restore(
         &self,
         job: &Job,
         backup: Option<BackupFacts>,

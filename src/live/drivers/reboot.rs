@@ -13,12 +13,6 @@ use crate::plan::Plan;
 use crate::plan::job::Job;
 
 impl Machines {
-    /// Returns the current boot id of a job's host, or `None` if this driver cannot read it.
-    pub(crate) async fn boot_id(&self, job: &Job) -> Result<Option<BootId>, Finding> {
-        let HostDriver::Ssh(ssh) = &self.driver else { return Ok(None) };
-        ssh.boot_id(&job.place().host).await.map(Some)
-    }
-
     /// Requests the reboot of a job's host, over ssh or by the plan's program.
     pub(crate) async fn reboot(
         &self,

@@ -81,7 +81,7 @@ impl Script {
     }
 
     /// Builds a read-only script that prints whether the member has installed the leader's snapshot: `true` or `false`.
-    pub(super) fn has_installed_snapshot(job: &Job, data_dir: String) -> Self {
+    pub(in crate::live) fn has_installed_snapshot(job: &Job, data_dir: String) -> Self {
         let main = "if has_installed_snapshot; then echo true; else echo false; fi";
         let recipe = ScriptRecipe { verb: "inspect", main, parts: vec![ShellFile::MemberData] };
         Self::assemble(
@@ -92,7 +92,7 @@ impl Script {
     }
 
     /// Builds a script that prints the id of each process that has the member's data open.
-    pub(super) fn process_ids(job: &Job, data_dir: String) -> Self {
+    pub(in crate::live) fn process_ids(job: &Job, data_dir: String) -> Self {
         let recipe =
             ScriptRecipe { verb: "inspect", main: "processes", parts: vec![ShellFile::MemberData] };
         Self::assemble(

@@ -53,10 +53,10 @@ pub(crate) use dialer::Dialer;
 pub(crate) use etcd_access::{DiscoveredCluster, SshGateway, needs_credentials};
 pub(crate) use etcdctl::{ClusterIdentity, EtcdctlHosts, EtcdctlInput, RunningEtcdctl};
 pub(crate) use transfer::CopyProgress;
-pub(super) use transfer::{OnProgress, cannot_copy};
+pub(in crate::live) use transfer::cannot_copy;
 
 #[derive(Debug)]
-pub(super) struct SshDriver {
+pub(in crate::live) struct SshDriver {
     pub topology: Topology,
     /// Runs scripts on the hosts.
     client: SshClient,
@@ -129,7 +129,7 @@ impl Machines {
     }
 
     /// Clears the cached probe results. Call it when something other than the driver may change a host.
-    pub(super) fn forget_answers(&self) {
+    pub(in crate::live) fn forget_answers(&self) {
         if let HostDriver::Ssh(ssh) = &self.driver {
             ssh.client.recent.forget();
             for entry in &ssh.topology.members {
@@ -143,12 +143,6 @@ impl Machines {
     pub(super) async fn ssh_options(&self, host: &str) -> Vec<String> {
         let HostDriver::Ssh(ssh) = &self.driver else { return Vec::new() };
         Box::pin(ssh.client.login.options_for_hooks(host)).await
-    }
-
-    /// Whether the host shows that every running peer has connected to the member that a job has started.
-    pub(crate) async fn peers_have_connected(&self, start: &Job, live: &Observation) -> bool {
-        let HostDriver::Ssh(ssh) = &self.driver else { return false };
-        Box::pin(probe::peers_have_connected(&ssh.client, start, live, ssh.last_facts())).await
     }
 }
 
@@ -211,11 +205,6 @@ impl SshDriver {
         &self.gathered.hosts
     }
 
-    /// Returns the host facts from the last `probe_before_run`. Other probes do not update them.
-    pub(super) const fn last_facts(&self) -> &MemberSites {
-        &self.gathered.hosts
-    }
-
     /// Reports on the hosts of all members in the cluster or in the file, including each member's last start.
     pub(super) async fn examine(&self, live: &Observation) -> Vec<HostReport> {
         probe::examine(&self.client, &self.topology, live, ProbeDepth::LastStarts).await
@@ -227,7 +216,7 @@ impl SshDriver {
     }
 
     /// Probes the host of one job afresh, and reports on it and on its member's last start.
-    pub(super) async fn report(
+    pub(in crate::live) async fn report(
         &self,
         job: &Job,
         live: &Observation,

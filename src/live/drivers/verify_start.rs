@@ -5,7 +5,7 @@ use crate::model::evidence::hosts::{HostFacts, MemberDrift};
 use crate::plan::job::Job;
 
 /// Whether a start involves settings that can only be verified on the host.
-pub(super) fn is_needed(start: &Job) -> bool {
+pub(in crate::live) fn is_needed(start: &Job) -> bool {
     start.entry.as_ref().is_some_and(|entry| {
         !entry.host.env.is_empty()
             || entry.own_listeners().next().is_some()

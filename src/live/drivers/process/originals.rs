@@ -29,10 +29,7 @@ impl ProcessDriver {
         LocalSettings { current, file, is_file_damaged }
     }
 
-    pub(in crate::live::drivers) fn forget_obsolete_originals(
-        &self,
-        job: &Job,
-    ) -> Result<(), Finding> {
+    pub(in crate::live) fn forget_obsolete_originals(&self, job: &Job) -> Result<(), Finding> {
         let local = self.settings(job);
         let host = local.redacted();
         self.store_originals(job, &local.file.without_obsolete(&job.managed, &host))

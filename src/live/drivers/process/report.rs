@@ -56,7 +56,7 @@ impl ProcessDriver {
         members.collect()
     }
 
-    pub(in crate::live::drivers) fn report(&self, job: &Job) -> HostReport {
+    pub(in crate::live) fn report(&self, job: &Job) -> HostReport {
         let path = self.host(job).data_dir.unwrap_or_default();
         let beside = |name| Path::new(&path).with_file_name(name);
         let process = process_in(&beside("etcd.pid"));

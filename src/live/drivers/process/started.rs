@@ -15,7 +15,7 @@ use crate::model::evidence::secret_values;
 use crate::plan::job::Job;
 
 impl ProcessDriver {
-    pub(in crate::live::drivers) fn check_started(&self, start: &Job) -> Result<(), Finding> {
+    pub(in crate::live) fn check_started(&self, start: &Job) -> Result<(), Finding> {
         let data = PathBuf::from(self.data_directory(start));
         let started = process_in(&data.with_file_name("etcd.pid")).map(|(pid, _)| pid);
         // The run reports an etcd that has exited.
@@ -42,7 +42,7 @@ impl ProcessDriver {
 
     /// Whether the member's process has the settings of this restart. If so, saves their originals, because nothing
     /// else shows them while the member is down.
-    pub(in crate::live::drivers) fn adopt_process(&self, restart: &Job) -> bool {
+    pub(in crate::live) fn adopt_process(&self, restart: &Job) -> bool {
         let is_readable = running_settings(self.data_directory(restart).as_ref()).is_some();
         if !is_readable || self.check_started(restart).is_err() {
             return false;

@@ -8,11 +8,7 @@ use crate::plan::data_owner::has_ids_of;
 use crate::plan::job::Job;
 
 impl SshDriver {
-    pub(in crate::live::drivers) async fn find_lost_member(
-        &self,
-        job: &Job,
-        wait: HostWait,
-    ) -> OldHost {
+    pub(in crate::live) async fn find_lost_member(&self, job: &Job, wait: HostWait) -> OldHost {
         let host = &job.place().host;
         // A host of the file is needed for other work, which gives it the full timeout.
         let is_in_file = self.topology.members.iter().any(|entry| entry.address() == host);

@@ -11,7 +11,7 @@ use crate::base::text::sha256;
 use crate::live::drivers::read_for_plan::is_this_machine;
 use crate::live::drivers::script::for_provision;
 use crate::live::drivers::ssh::SshDriver;
-use crate::live::drivers::ssh::probe::{ProbeTarget, ProbedHost, read_installation};
+use crate::live::drivers::ssh::probe::{ProbeTarget, ProbedHost};
 use crate::model::cluster::observation::Observation;
 use crate::model::cluster::op::DataLocation;
 use crate::model::evidence::hosts::{CertifiedKey, NewCertificate, TlsWrite};
@@ -66,7 +66,7 @@ impl SshDriver {
     }
 
     /// Deletes the keys that are still unused and still etcdplan's. Returns the others, each with the reason.
-    pub(super) async fn delete_keys(
+    pub(in crate::live) async fn delete_keys(
         &self,
         deletion: &KeyDeletion,
         live: &Observation,
@@ -112,7 +112,7 @@ impl SshDriver {
             files: paths.clone(),
             ..InstallationQuery::default()
         };
-        Ok(read_installation(&self.client, &query).await?.other_users)
+        Ok(self.read_installation(&query).await?.other_users)
     }
 }
 

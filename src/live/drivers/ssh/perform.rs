@@ -79,14 +79,12 @@ impl SshDriver {
         self.client.run(&Script::over_ssh(&job, &host), say).await
     }
 
-    pub(in crate::live::drivers) async fn check_installed(
-        &self,
-        restart: &Job,
-    ) -> Result<(), Finding> {
+    /// Checks the etcd binary that the `install` hook has provided, while the member is still running.
+    pub(in crate::live) async fn check_installed(&self, restart: &Job) -> Result<(), Finding> {
         self.checked_changes(restart, &mut self.probe(restart).await?).await.map(drop)
     }
 
-    pub(in crate::live::drivers) async fn check_started(&self, start: &Job) -> Result<(), Finding> {
+    pub(in crate::live) async fn check_started(&self, start: &Job) -> Result<(), Finding> {
         if self.restarts_on_old_host(start) {
             return Ok(());
         }
@@ -107,7 +105,7 @@ impl SshDriver {
     }
 
     /// Whether the member's process and its stored settings both have the settings of this restart.
-    pub(in crate::live::drivers) async fn has_settings_of(&self, restart: &Job) -> bool {
+    pub(in crate::live) async fn has_settings_of(&self, restart: &Job) -> bool {
         let matches = |facts: &HostFacts| {
             facts.running().is_some() && verify_start::compare(restart, facts.clone()).is_ok()
         };
@@ -120,7 +118,7 @@ impl SshDriver {
         self.probe(restart).await.is_ok_and(|probed| matches(&probed.facts))
     }
 
-    pub(in crate::live::drivers) async fn forget_obsolete_originals(
+    pub(in crate::live) async fn forget_obsolete_originals(
         &self,
         job: &Job,
     ) -> Result<(), Finding> {
@@ -135,7 +133,7 @@ impl SshDriver {
     }
 
     /// Returns the output of a read-only script, but only if a systemd unit runs the job's etcd without a container.
-    pub(in crate::live::drivers) async fn ask_beside_unit(
+    pub(in crate::live) async fn ask_beside_unit(
         &self,
         job: &Job,
         script: &Script,
@@ -145,7 +143,7 @@ impl SshDriver {
     }
 
     /// Runs a read-only script and returns its output, or `None` if it failed.
-    pub(in crate::live::drivers) async fn read_output(&self, script: &Script) -> Option<String> {
+    pub(in crate::live) async fn read_output(&self, script: &Script) -> Option<String> {
         let mut output = String::new();
         self.client
             .run_keeping_cache(script, &mut |line| output.extend([&line, "\n"]))

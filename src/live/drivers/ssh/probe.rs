@@ -72,13 +72,10 @@ use readiness::{HostTests, ReadinessScope};
 use relocation::DisplacedMember;
 use session::{ProbeSession, question};
 
-pub(super) use boot::boot_id;
 pub(super) use credentials::{CredentialProbe, EtcdOnHost, kubeadm_certificates};
 pub(crate) use etcdctl::ClusterIdentity;
 pub(super) use etcdctl::{Greeting, Service};
-pub(super) use file_owners::read_installation;
 pub(super) use installation::InstallationTemplate;
-pub(super) use peer_connections::peers_have_connected;
 pub(super) use target::ProbeTarget;
 
 /// The result of probing all hosts.

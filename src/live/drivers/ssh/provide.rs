@@ -1,7 +1,6 @@
 //! Puts an account, binaries, TLS files and a unit on a host, in one script. Every file travels on that script's input,
 //! except for private keys, which `member_keys.rs` generates on the host.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,20 +11,14 @@ use crate::base::finding::{Code, Finding};
 use crate::live::drivers::script::for_provision;
 use crate::live::drivers::ssh::member_keys::{GENERATED, NewKey};
 use crate::live::drivers::ssh::script_runner::log_sent;
-use crate::live::drivers::ssh::{SshDriver, peer_programs, probe};
-use crate::live::drivers::{HostDriver, Machines};
+use crate::live::drivers::ssh::{SshDriver, peer_programs};
 use crate::live::supplies::issue::{self, Signer};
 use crate::live::supplies::release::{FileContent, Programs};
-use crate::model::cluster::observation::Observation;
 use crate::model::evidence::hosts::{
     Certificate, Clocks, NewCertificate, ReasonToIssue, TlsContent, TlsRecord, TlsWrite,
 };
-use crate::model::evidence::key_deletion::KeyDeletion;
 use crate::model::topology::TlsSide;
-use crate::plan::provisioning::{
-    Account, Binaries, BinarySource, InstallationAnswer, InstallationQuery, PROGRAMS, Provided,
-    Provision,
-};
+use crate::plan::provisioning::{Account, Binaries, BinarySource, PROGRAMS, Provided, Provision};
 
 /// How long a host may take to accept one block of a file, or to sync them all.
 const SILENCE: Duration = Duration::from_secs(300);
@@ -45,21 +38,13 @@ enum Content<'a> {
     Text(FileContent),
 }
 
-impl Machines {
-    pub(crate) async fn read_installation(
-        &self,
-        query: &InstallationQuery,
-    ) -> Result<InstallationAnswer, Finding> {
-        probe::read_installation(&self.ssh()?.client, query).await
-    }
-
+impl SshDriver {
     /// Fetches the release that a provision needs, and issues each certificate as a trial. Returns a refusal for each
     /// failure.
-    pub(crate) async fn fetch_supplies(&self, provision: &Provision) -> Vec<Finding> {
-        let Ok(ssh) = self.ssh() else { return Vec::new() };
+    pub(in crate::live) async fn fetch_supplies(&self, provision: &Provision) -> Vec<Finding> {
         let trial = |write: &TlsWrite| {
             let key = issue::stand_in_key().ok()?;
-            ssh.issue(write, write.certificate()?, Some(&key), provision.clocks).err()
+            self.issue(write, write.certificate()?, Some(&key), provision.clocks).err()
         };
         let mut refusals: Vec<_> = provision.tls.iter().filter_map(trial).collect();
         refusals.dedup();
@@ -67,46 +52,15 @@ impl Machines {
         if let Some(Binaries { version, source: BinarySource::Archive(architecture), .. }) =
             &provision.binaries
         {
-            refusals.extend(ssh.supplies.release(*version, architecture).await.err());
+            refusals.extend(self.supplies.release(*version, architecture).await.err());
         }
         refusals
     }
 
-    pub(crate) async fn provide(&self, provision: &Provision) -> Result<Provided, Finding> {
-        self.forget_answers();
-        let provided = self.ssh()?.provide(provision).await;
-        self.forget_answers();
-        provided
-    }
-
-    pub(crate) async fn delete_keys(
+    pub(in crate::live) async fn provide(
         &self,
-        deletion: &KeyDeletion,
-        live: &Observation,
-    ) -> Result<BTreeMap<String, String>, Finding> {
-        self.forget_answers();
-        let kept = self.ssh()?.delete_keys(deletion, live).await;
-        self.forget_answers();
-        kept
-    }
-
-    fn ssh(&self) -> Result<&SshDriver, Finding> {
-        let HostDriver::Ssh(ssh) = &self.driver else {
-            return Err(
-                Code::InconsistentDriverConfig.error("`install` and `tls` need the `ssh` driver")
-            );
-        };
-        Ok(ssh)
-    }
-}
-
-impl SshDriver {
-    fn signer(&self, side: TlsSide) -> Result<Signer, Finding> {
-        self.supplies
-            .signer(side, |question| self.client.login.terminal.as_ref()?.ask_secret(question))
-    }
-
-    async fn provide(&self, provision: &Provision) -> Result<Provided, Finding> {
+        provision: &Provision,
+    ) -> Result<Provided, Finding> {
         let Provision { member, host, user, account, binaries, tls, records, clocks, unit } =
             provision;
         let programs = match binaries {
@@ -197,6 +151,11 @@ impl SshDriver {
             }
             BinarySource::Previous => peer_programs::previous(&self.client, host, program).await,
         }
+    }
+
+    fn signer(&self, side: TlsSide) -> Result<Signer, Finding> {
+        self.supplies
+            .signer(side, |question| self.client.login.terminal.as_ref()?.ask_secret(question))
     }
 
     fn issue(

@@ -24,10 +24,6 @@ impl SshDriver {
         .hosts
     }
 
-    pub(in crate::live::drivers) async fn boot_id(&self, host: &str) -> Result<BootId, Finding> {
-        probe::boot_id(&self.client, host).await
-    }
-
     /// Reboots a job's host. Does nothing if the host has already rebooted since it had the id `boot`.
     pub(in crate::live::drivers) async fn reboot(
         &self,

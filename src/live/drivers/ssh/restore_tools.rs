@@ -31,7 +31,7 @@ struct BackupUpload<'a> {
 impl SshDriver {
     /// Finds or uploads the programs and the backup that a restore needs on its host, and reports its progress to
     /// `say`.
-    pub(in crate::live::drivers) async fn prepare_restore(
+    pub(in crate::live) async fn prepare_restore(
         &self,
         job: &Job,
         say: &mut Say<'_>,
@@ -43,10 +43,7 @@ impl SshDriver {
         self.provide_restore_tools(job, probed, say).await.map(drop)
     }
 
-    pub(in crate::live::drivers) async fn delete_uploaded_backup(
-        &self,
-        job: &Job,
-    ) -> Result<(), Finding> {
+    pub(in crate::live) async fn delete_uploaded_backup(&self, job: &Job) -> Result<(), Finding> {
         let probed = self.probe(job).await?;
         let Some(backup) = BackupUpload::of_job(job, &probed) else { return Ok(()) };
         probed.run(&["rm", "-f", &backup.to]).await.map(drop)

@@ -50,7 +50,7 @@ const STALL: Duration = Duration::from_secs(600);
 const HELP: &str = "check the disks of both hosts, and run the same command again";
 
 /// The callback for the progress of a copy.
-pub(crate) type OnProgress<'a> = dyn FnMut(&CopyProgress) + Send + 'a;
+pub(in crate::live) type OnProgress<'a> = dyn FnMut(&CopyProgress) + Send + 'a;
 
 /// The digests of each member's data and of its copy, from earlier passes of this run. Without them, the next pass
 /// only has to read more.
@@ -73,7 +73,7 @@ struct TransferHost<'a> {
 
 impl SshDriver {
     /// Copies a running member's data ahead of the job that will move it. Returns a line for the operator.
-    pub(in crate::live::drivers) async fn copy_ahead(
+    pub(in crate::live) async fn copy_ahead(
         &self,
         job: &Job,
         on_progress: &mut OnProgress<'_>,
@@ -96,7 +96,7 @@ impl SshDriver {
     }
 
     /// Moves the data of a stopped member to its new host. Returns a line for the operator.
-    pub(in crate::live::drivers) async fn move_data(
+    pub(in crate::live) async fn move_data(
         &self,
         job: &Job,
         on_progress: &mut OnProgress<'_>,
@@ -199,7 +199,7 @@ impl TransferHost<'_> {
     }
 }
 
-pub(in crate::live::drivers) fn cannot_copy(job: &Job) -> Finding {
+pub(in crate::live) fn cannot_copy(job: &Job) -> Finding {
     let (member, host) = (&job.member, &job.place().host);
     Code::DataCopyFailed.error(format!("the copy of the data of {member} failed on `{host}`"))
 }

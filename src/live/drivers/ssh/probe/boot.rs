@@ -3,28 +3,27 @@
 use std::fs;
 
 use crate::base::finding::{Code, Finding};
+use crate::live::drivers::ssh::SshDriver;
 use crate::live::drivers::ssh::probe::disks::listed_mount;
 use crate::live::drivers::ssh::probe::inventory::HostInventory;
 use crate::live::drivers::ssh::probe::parse::RawProcess;
 use crate::live::drivers::ssh::probe::session::{ProbeAnswer, ProbeSession, question};
-use crate::live::drivers::ssh::script_runner::SshClient;
 use crate::model::etcd_config::ContainerEngine;
 use crate::model::evidence::hosts::{BootFacts, HostFacts, Supervisor};
 use crate::model::record::reboots::BootId;
 
-/// Reads a host's current boot id. Fails with a "not yet" finding while the host is shutting down.
-pub(in crate::live::drivers::ssh) async fn boot_id(
-    ssh: &SshClient,
-    host: &str,
-) -> Result<BootId, Finding> {
-    let session = ProbeSession { ssh, host: host.to_owned() };
-    let answer = session.ask_one("current_boot".to_owned()).await?;
-    if answer.get("ending").is_some() {
-        return Err(Code::MemberBlocksReboots.not_yet(format!("`{host}` is shutting down")));
-    }
+impl SshDriver {
+    /// Reads a host's current boot id. Fails with a "not yet" finding while the host is shutting down.
+    pub(in crate::live) async fn boot_id(&self, host: &str) -> Result<BootId, Finding> {
+        let session = ProbeSession { ssh: &self.client, host: host.to_owned() };
+        let answer = session.ask_one("current_boot".to_owned()).await?;
+        if answer.get("ending").is_some() {
+            return Err(Code::MemberBlocksReboots.not_yet(format!("`{host}` is shutting down")));
+        }
 
-    let id = answer.get("boot").map(|id| BootId(id.to_owned()));
-    id.ok_or_else(|| session.cannot_look().detail("it shows no boot id"))
+        let id = answer.get("boot").map(|id| BootId(id.to_owned()));
+        id.ok_or_else(|| session.cannot_look().detail("it shows no boot id"))
+    }
 }
 
 /// Builds the probe command that checks whether etcd would start, and its disks be mounted, after a reboot. If

@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::finding::Finding;
+use crate::live::drivers::ssh::SshDriver;
 use crate::live::drivers::ssh::probe::installation::Installation;
 use crate::live::drivers::ssh::probe::inventory::HostInventory;
 use crate::live::drivers::ssh::probe::session::{ProbeAnswer, ProbeSession, question};
 use crate::live::drivers::ssh::probe::text;
-use crate::live::drivers::ssh::script_runner::SshClient;
 use crate::model::etcd_config;
 use crate::model::evidence::hosts::HostFacts;
 use crate::plan::provisioning::{InstallationAnswer, InstallationQuery};
@@ -16,56 +16,58 @@ use crate::plan::start_settings::{files, names_a_file};
 /// Only a file with these sections needs the functions, so they are not among those that every probe sends.
 const FUNCTIONS: &str = include_str!("../../shell/provide/installed.sh");
 
-pub(in crate::live::drivers::ssh) async fn read_installation(
-    ssh: &SshClient,
-    query: &InstallationQuery,
-) -> Result<InstallationAnswer, Finding> {
-    let session = ProbeSession { ssh, host: query.host.clone() };
-    let mut used = BTreeMap::new();
-    if !query.files.is_empty() {
-        used = HostInventory::take(session.clone(), &[]).await?.files_of_others(query);
+impl SshDriver {
+    pub(in crate::live) async fn read_installation(
+        &self,
+        query: &InstallationQuery,
+    ) -> Result<InstallationAnswer, Finding> {
+        let session = ProbeSession { ssh: &self.client, host: query.host.clone() };
+        let mut used = BTreeMap::new();
+        if !query.files.is_empty() {
+            used = HostInventory::take(session.clone(), &[]).await?.files_of_others(query);
+        }
+
+        let unit = query.supervisor.as_deref().filter(|name| name.ends_with(".service"));
+        let questions = [
+            FUNCTIONS.to_owned(),
+            question("installed", [unit, query.program.as_deref()].map(Option::unwrap_or_default)),
+            question("owners", &query.files),
+            question("real_paths", used.keys()),
+        ];
+        let [_, installed, own, others] = &session.ask(&questions).await?[..] else {
+            return Err(session.cannot_look());
+        };
+
+        let of_record = |record: &ProbeAnswer, name| {
+            Some((record.get("path")?.to_owned(), record.get(name)?.to_owned()))
+        };
+        let users: BTreeMap<_, _> = others
+            .records("path")
+            .iter()
+            .filter_map(|it| of_record(it, "real"))
+            .filter_map(|(path, real)| Some((real, used.get(&path)?)))
+            .collect();
+        let own = own.records("path");
+        let other_users = own
+            .iter()
+            .filter_map(|it| of_record(it, "real"))
+            .filter_map(|(path, real)| Some((path, (*users.get(&real)?).clone())));
+
+        Ok(InstallationAnswer {
+            architecture: architecture(installed.get("machine").unwrap_or_default()).to_owned(),
+            version: installed.get("version").and_then(|version| version.parse().ok()),
+            is_script: installed.get("script").is_some(),
+            unit_text: text::decode(&installed.bytes("unit").unwrap_or_default()),
+            groups: installed
+                .get("groups")
+                .unwrap_or_default()
+                .split_whitespace()
+                .map(str::to_owned)
+                .collect(),
+            packages: own.iter().filter_map(|record| of_record(record, "package")).collect(),
+            other_users: other_users.collect(),
+        })
     }
-
-    let unit = query.supervisor.as_deref().filter(|name| name.ends_with(".service"));
-    let questions = [
-        FUNCTIONS.to_owned(),
-        question("installed", [unit, query.program.as_deref()].map(Option::unwrap_or_default)),
-        question("owners", &query.files),
-        question("real_paths", used.keys()),
-    ];
-    let [_, installed, own, others] = &session.ask(&questions).await?[..] else {
-        return Err(session.cannot_look());
-    };
-
-    let of_record = |record: &ProbeAnswer, name| {
-        Some((record.get("path")?.to_owned(), record.get(name)?.to_owned()))
-    };
-    let users: BTreeMap<_, _> = others
-        .records("path")
-        .iter()
-        .filter_map(|it| of_record(it, "real"))
-        .filter_map(|(path, real)| Some((real, used.get(&path)?)))
-        .collect();
-    let own = own.records("path");
-    let other_users = own
-        .iter()
-        .filter_map(|it| of_record(it, "real"))
-        .filter_map(|(path, real)| Some((path, (*users.get(&real)?).clone())));
-
-    Ok(InstallationAnswer {
-        architecture: architecture(installed.get("machine").unwrap_or_default()).to_owned(),
-        version: installed.get("version").and_then(|version| version.parse().ok()),
-        is_script: installed.get("script").is_some(),
-        unit_text: text::decode(&installed.bytes("unit").unwrap_or_default()),
-        groups: installed
-            .get("groups")
-            .unwrap_or_default()
-            .split_whitespace()
-            .map(str::to_owned)
-            .collect(),
-        packages: own.iter().filter_map(|record| of_record(record, "package")).collect(),
-        other_users: other_users.collect(),
-    })
 }
 
 /// Returns the name that etcd's releases have for the output of `uname -m`.

@@ -10,8 +10,8 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 use crate::base::url::Url;
+use crate::live::drivers::ssh::SshDriver;
 use crate::live::drivers::ssh::probe::session::{ProbeAnswer, ProbeSession};
-use crate::live::drivers::ssh::script_runner::SshClient;
 use crate::model::cluster::observation::{LiveMember, Observation};
 use crate::model::evidence::hosts::MemberSites;
 use crate::plan::job::Job;
@@ -31,31 +31,39 @@ struct InboundPeerConnection {
     settles_in: Duration,
 }
 
-/// Whether every running peer has open raft streams to the member that a job has started. Also `false` if the host
-/// cannot tell: behind NAT or a proxy, or where members share an address.
-pub(in crate::live::drivers::ssh) async fn peers_have_connected(
-    ssh: &SshClient,
-    start: &Job,
-    live: &Observation,
-    sites: &MemberSites,
-) -> bool {
-    let Some(own) = start.live.as_ref().and_then(|own| live.member(own.id)) else { return false };
-    let Some(port) = own.peer_urls.first().and_then(Url::port) else { return false };
-    let others = live.members.iter().filter(|it| it.id != own.id && it.health.may_run());
-    let peers: Vec<_> = others.map(|peer| addresses(peer, sites)).collect();
+impl SshDriver {
+    /// Whether every running peer has open raft streams to the member that a job has started. Also `false` if the host
+    /// cannot tell: behind NAT or a proxy, or where members share an address.
+    pub(in crate::live) async fn peers_have_connected(
+        &self,
+        start: &Job,
+        live: &Observation,
+    ) -> bool {
+        let sites = &self.gathered.hosts;
+        let Some(own) = start.live.as_ref().and_then(|own| live.member(own.id)) else {
+            return false;
+        };
+        let Some(port) = own.peer_urls.first().and_then(Url::port) else { return false };
+        let others = live.members.iter().filter(|it| it.id != own.id && it.health.may_run());
+        let peers: Vec<_> = others.map(|peer| addresses(peer, sites)).collect();
 
-    let session = ProbeSession { ssh, host: start.place().host.clone() };
-    let ask = async || {
-        let question = format!("ss -tnip state established sport = :{port}");
-        settles_in(&inbound(&session.ask_one(question).await.ok()?), &addresses(own, sites), &peers)
-    };
+        let session = ProbeSession { ssh: &self.client, host: start.place().host.clone() };
+        let ask = async || {
+            let question = format!("ss -tnip state established sport = :{port}");
+            settles_in(
+                &inbound(&session.ask_one(question).await.ok()?),
+                &addresses(own, sites),
+                &peers,
+            )
+        };
 
-    match ask().await {
-        None => false,
-        Some(Duration::ZERO) => true,
-        Some(rest) => {
-            sleep(rest.min(QUIET * 2)).await;
-            ask().await == Some(Duration::ZERO)
+        match ask().await {
+            None => false,
+            Some(Duration::ZERO) => true,
+            Some(rest) => {
+                sleep(rest.min(QUIET * 2)).await;
+                ask().await == Some(Duration::ZERO)
+            }
         }
     }
 }

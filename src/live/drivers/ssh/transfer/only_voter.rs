@@ -31,15 +31,15 @@ const REMOVE: &str =
     r#"rm -f "$FILE"; { sync "${FILE%/*}" && rmdir "${FILE%/*}"; } 2>/dev/null || true"#;
 
 impl SshDriver {
-    pub(in crate::live::drivers) async fn record_outage(
+    /// Stores the last observation before the voter is stopped. `None` deletes it, once the cluster answers again.
+    pub(in crate::live) async fn record_outage(
         &self,
-        last: &Recording,
+        last: Option<&Recording>,
     ) -> Result<(), Finding> {
-        self.run_on_record(WRITE, &last.to_json()).await.map(drop)
-    }
-
-    pub(in crate::live::drivers) async fn end_outage(&self) -> Result<(), Finding> {
-        self.run_on_record(REMOVE, "").await.map(drop)
+        match last {
+            Some(last) => self.run_on_record(WRITE, &last.to_json()).await.map(drop),
+            None => self.run_on_record(REMOVE, "").await.map(drop),
+        }
     }
 
     pub(in crate::live::drivers) async fn recorded_outage(
