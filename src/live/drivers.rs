@@ -53,7 +53,7 @@ use crate::plan::start_settings::LastCheck;
 use exec::ExecDriver;
 use process::ProcessDriver;
 use script::ScriptInputs;
-use ssh::SshDriver;
+use ssh::{ProbeDepth, SshDriver};
 
 pub(crate) use script::Script;
 pub(crate) use ssh::CopyProgress;
@@ -204,7 +204,7 @@ impl Machines {
     /// Reports the current state of the hosts of all members. Empty if the driver cannot see the hosts.
     pub(crate) async fn examine(&self, live: &Observation) -> Vec<HostReport> {
         let reports = match &self.driver {
-            HostDriver::Ssh(ssh) => Box::pin(ssh.examine(live)).await,
+            HostDriver::Ssh(ssh) => Box::pin(ssh.examine(live, ProbeDepth::LastStarts)).await,
             HostDriver::Process(process) => process.examine(live).await,
             HostDriver::Manual(_) | HostDriver::Exec(_) => Vec::new(),
         };
@@ -214,7 +214,7 @@ impl Machines {
     /// Like `examine`, but checks each host with its own settings, and not with those that a plan would write.
     pub(crate) async fn diagnose(&self, live: &Observation) -> Vec<HostReport> {
         let HostDriver::Ssh(ssh) = &self.driver else { return self.examine(live).await };
-        let reports = Box::pin(ssh.diagnose(live)).await;
+        let reports = Box::pin(ssh.examine(live, ProbeDepth::Diagnosis)).await;
         reports.into_iter().map(|report| self.without_secrets(report)).collect()
     }
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use crate::base::finding::{Code, Finding};
 use crate::base::text::Say;
-use crate::live::drivers::run_hook_or_exec::{ProgramInvocation, environment, variables};
+use crate::live::drivers::run_hook_or_exec::{environment, run_program, variables};
 use crate::live::drivers::script::{Script, ScriptInputs, ScriptSupervisor};
 use crate::live::drivers::subprocess::{OnLine, Pipe};
 use crate::live::drivers::{force_new_cluster, local};
@@ -175,12 +175,9 @@ impl ExecDriver {
         limit: Duration,
         on_line: &mut OnLine<'_>,
     ) -> Result<(), Finding> {
-        let call = ProgramInvocation {
-            program,
-            folder: &self.folder,
-            variables: variables(&self.topology, action, job),
-        };
-        call.run(limit, on_line).await.map_err(|problem| Code::HostTaskFailed.error(problem))
+        let variables = variables(&self.topology, action, job);
+        let ended = run_program(program, &self.folder, variables, limit, on_line).await;
+        ended.map_err(|problem| Code::HostTaskFailed.error(problem))
     }
 
     fn program(&self, job: &Job) -> Option<&[String]> {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::base::awaited::AwaitedGuard;
 use crate::base::finding::{Code, Finding};
 use crate::base::text::Say;
-use crate::live::drivers::run_hook_or_exec::{ProgramInvocation, variables};
+use crate::live::drivers::run_hook_or_exec::{run_program, variables};
 use crate::live::drivers::{Machines, local};
 use crate::model::topology::Hook;
 use crate::plan::Plan;
@@ -41,14 +41,9 @@ impl Machines {
         self.forget_answers();
         let _awaited = AwaitedGuard::new(&format!("the {hook} hook"));
         let on_line = &mut |_, line| say(self.secrets.hide(&format!("{member}: {line}").into()));
-        ProgramInvocation { program, folder: &self.folder, variables }
-            .run(limit, on_line)
-            .await
-            .map_err(|problem| {
-                Code::HookFailed
-                    .error(format!("the `{hook}` hook failed for {member}"))
-                    .detail(problem)
-            })
+        run_program(program, &self.folder, variables, limit, on_line).await.map_err(|problem| {
+            Code::HookFailed.error(format!("the `{hook}` hook failed for {member}")).detail(problem)
+        })
     }
 
     /// Refuses each hook whose program is not executable, so that it does not fail after a member is out of service.

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crate::base::finding::{Code, Finding};
 use crate::base::text::Say;
-use crate::live::drivers::run_hook_or_exec::{ProgramInvocation, variables};
+use crate::live::drivers::run_hook_or_exec::{run_program, variables};
 use crate::live::drivers::{HostDriver, Machines};
 use crate::model::record::reboots::BootId;
 use crate::plan::Plan;
@@ -27,13 +27,10 @@ impl Machines {
             return ssh.reboot(job, boot).await;
         }
 
-        let call = ProgramInvocation {
-            program: plan.reboot_program().unwrap_or_default(),
-            folder: &self.folder,
-            variables: variables(&self.secrets.reveal_all(&plan.topology), "reboot", job),
-        };
-        let member = job.name();
+        let variables = variables(&self.secrets.reveal_all(&plan.topology), "reboot", job);
+        let (program, member) = (plan.reboot_program().unwrap_or_default(), job.name());
         let on_line = &mut |_, line| say(self.secrets.hide(&format!("{member}: {line}").into()));
-        call.run(limit, on_line).await.map_err(|problem| Code::HostTaskFailed.error(problem))
+        let ended = run_program(program, &self.folder, variables, limit, on_line).await;
+        ended.map_err(|problem| Code::HostTaskFailed.error(problem))
     }
 }

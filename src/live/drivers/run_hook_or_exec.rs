@@ -25,33 +25,29 @@ const MOST_BYTES: usize = 4 << 20;
 const LAST_LINES: usize = 20;
 const LONGEST_LAST_LINE: usize = 64 << 10;
 
-/// One invocation of a hook or of an `exec` driver's program.
-pub(super) struct ProgramInvocation<'a> {
-    /// The program and its arguments.
-    pub program: &'a [String],
-    /// The directory of the topology file, in which the program runs.
-    pub folder: &'a Path,
-    pub variables: BTreeMap<String, String>,
-}
+/// Runs a `program` with its arguments in the `folder` of the topology file, and passes each line of its output to
+/// `on_line`. The error describes how it failed.
+pub(super) async fn run_program(
+    program: &[String],
+    folder: &Path,
+    variables: BTreeMap<String, String>,
+    limit: Duration,
+    on_line: &mut OnLine<'_>,
+) -> Result<(), String> {
+    let [name, arguments @ ..] = program else { return Ok(()) };
+    let mut command = Command::new(local::program_path(folder, name));
+    command.args(arguments).current_dir(folder).envs(variables);
 
-impl ProgramInvocation<'_> {
-    /// Runs the program, and passes each line of its output to `on_line`. The error describes how it failed.
-    pub(super) async fn run(self, limit: Duration, on_line: &mut OnLine<'_>) -> Result<(), String> {
-        let [name, arguments @ ..] = self.program else { return Ok(()) };
-        let mut command = Command::new(local::program_path(self.folder, name));
-        command.args(arguments).current_dir(self.folder).envs(self.variables);
+    let mut output = LimitedOutput::default();
+    let mut limited = |pipe, line| output.pass_on(pipe, line, on_line);
+    let ended = subprocess::run(&mut command, "", limit, &mut limited).await;
+    output.finish(on_line);
 
-        let mut output = LimitedOutput::default();
-        let mut limited = |pipe, line| output.pass_on(pipe, line, on_line);
-        let ended = subprocess::run(&mut command, "", limit, &mut limited).await;
-        output.finish(on_line);
-
-        match ended {
-            Ok(Some(status)) if status.success() => Ok(()),
-            Ok(Some(status)) => Err(format!("`{name}` ended with {status}")),
-            Ok(None) => Err(format!("`{name}` did not finish within {}", TimeSpan::rounded(limit))),
-            Err(error) => Err(format!("cannot run `{name}`: {error}")),
-        }
+    match ended {
+        Ok(Some(status)) if status.success() => Ok(()),
+        Ok(Some(status)) => Err(format!("`{name}` ended with {status}")),
+        Ok(None) => Err(format!("`{name}` did not finish within {}", TimeSpan::rounded(limit))),
+        Err(error) => Err(format!("cannot run `{name}`: {error}")),
     }
 }
 
@@ -169,8 +165,8 @@ mod tests {
 
     async fn output_of(script: &str) -> Vec<String> {
         let (program, mut lines) = (&["sh", "-c", script].map(str::to_owned), Vec::new());
-        let call = ProgramInvocation { program, folder: Path::new("/"), variables: [].into() };
-        call.run(Duration::MAX, &mut |_, line| lines.push(line)).await.unwrap();
+        let on_line = &mut |_, line| lines.push(line);
+        run_program(program, Path::new("/"), [].into(), Duration::MAX, on_line).await.unwrap();
         lines
     }
 

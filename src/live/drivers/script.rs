@@ -83,23 +83,18 @@ impl Script {
     /// Builds a read-only script that prints whether the member has installed the leader's snapshot: `true` or `false`.
     pub(in crate::live) fn has_installed_snapshot(job: &Job, data_dir: String) -> Self {
         let main = "if has_installed_snapshot; then echo true; else echo false; fi";
-        let recipe = ScriptRecipe { verb: "inspect", main, parts: vec![ShellFile::MemberData] };
-        Self::assemble(
-            &recipe,
-            job,
-            &ScriptInputs { data_dir: Some(data_dir), ..ScriptInputs::default() },
-        )
+        Self::inspect_data(job, data_dir, main)
     }
 
     /// Builds a script that prints the id of each process that has the member's data open.
     pub(in crate::live) fn process_ids(job: &Job, data_dir: String) -> Self {
-        let recipe =
-            ScriptRecipe { verb: "inspect", main: "processes", parts: vec![ShellFile::MemberData] };
-        Self::assemble(
-            &recipe,
-            job,
-            &ScriptInputs { data_dir: Some(data_dir), ..ScriptInputs::default() },
-        )
+        Self::inspect_data(job, data_dir, "processes")
+    }
+
+    fn inspect_data(job: &Job, data_dir: String, main: &'static str) -> Self {
+        let recipe = ScriptRecipe { verb: "inspect", main, parts: vec![ShellFile::MemberData] };
+        let host = ScriptInputs { data_dir: Some(data_dir), ..ScriptInputs::default() };
+        Self::assemble(&recipe, job, &host)
     }
 
     /// Builds a script that replaces the saved original settings on a job's host.

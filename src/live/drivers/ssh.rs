@@ -45,13 +45,14 @@ use crate::plan::start_settings::{LastCheck, with_reverts};
 use host_program::HostProgramUploads;
 use login::SshLogin;
 use peer_programs::PeerPrograms;
-use probe::{ProbeDepth, ProbeFailure, ProbeResults, ProbeTarget, ProbedHost};
+use probe::{ProbeFailure, ProbeResults, ProbeTarget, ProbedHost};
 use script_runner::SshClient;
 use transfer::DigestCache;
 
 pub(crate) use dialer::Dialer;
 pub(crate) use etcd_access::{DiscoveredCluster, SshGateway, needs_credentials};
 pub(crate) use etcdctl::{ClusterIdentity, EtcdctlHosts, EtcdctlInput, RunningEtcdctl};
+pub(super) use probe::ProbeDepth;
 pub(crate) use transfer::CopyProgress;
 pub(in crate::live) use transfer::cannot_copy;
 
@@ -170,7 +171,7 @@ impl SshDriver {
         scope: &ProbeScope,
     ) -> MemberSites {
         let topology = with_reverts(self.topology.clone(), live, recorded);
-        let gathered = probe::gather(&self.client, &topology, live, ProbeDepth::Plan, scope).await;
+        let gathered = self.gather(&topology, live, ProbeDepth::Plan, scope).await;
         self.planned.lock().unwrap_or_else(PoisonError::into_inner).insert(gathered).hosts.clone()
     }
 
@@ -195,24 +196,14 @@ impl SshDriver {
         self.gathered = match planned.filter(is_enough) {
             Some(planned) => planned,
             None if plan.reboots_hosts() || plan.is_recovery() => {
-                probe::gather(&self.client, topology, live, depth, &ProbeScope::Whole).await
+                self.gather(topology, live, depth, &ProbeScope::Whole).await
             }
             None => {
                 let scope = &ProbeScope::Changes(worked_on);
-                probe::gather(&self.client, topology, live, depth, scope).await
+                self.gather(topology, live, depth, scope).await
             }
         };
         &self.gathered.hosts
-    }
-
-    /// Reports on the hosts of all members in the cluster or in the file, including each member's last start.
-    pub(super) async fn examine(&self, live: &Observation) -> Vec<HostReport> {
-        probe::examine(&self.client, &self.topology, live, ProbeDepth::LastStarts).await
-    }
-
-    /// Like `examine`, but checks each host with its own settings, and not with those that a plan would write.
-    pub(super) async fn diagnose(&self, live: &Observation) -> Vec<HostReport> {
-        probe::examine(&self.client, &self.topology, live, ProbeDepth::Diagnosis).await
     }
 
     /// Probes the host of one job afresh, and reports on it and on its member's last start.

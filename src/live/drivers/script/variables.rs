@@ -50,7 +50,7 @@ pub(super) fn all(job: &Job, host: &ScriptInputs) -> ScriptVariables {
         // Scripts append suffixes to this path, so it must not end in a slash.
         ("WAL_DIR", host.wal_dir.as_deref().unwrap_or_default().trim_end_matches('/').to_owned()),
         ("HOW", if job.op().restarts() { "restart" } else { "start" }.to_owned()),
-        ("KEEPS_PROCESS", if host.keeps_process { "yes" } else { "no" }.to_owned()),
+        ("KEEPS_PROCESS", yes_or_no(host.keeps_process)),
         ("SETTINGS", settings.collect::<Vec<_>>().join("\n")),
         ("SECRETS", secret_names(job).join(" ")),
         (

@@ -37,7 +37,7 @@ impl SshDriver {
                 break;
             }
             // The port may have opened since the other hosts tried it.
-            if connects_to_any(&self.client, own, &urls).await == Some(true) {
+            if matches!(connects_to_any(&self.client, own, &urls).await, Ok(Some(true))) {
                 if !self.is_blocked(&others, &urls).await {
                     break;
                 }
@@ -52,6 +52,7 @@ impl SshDriver {
     /// Whether some of the hosts have tried, and none has connected.
     async fn is_blocked(&self, from: &BTreeSet<&str>, urls: &[&Url]) -> bool {
         let all = join_all(from.iter().map(|host| connects_to_any(&self.client, host, urls))).await;
-        all.contains(&Some(false)) && !all.contains(&Some(true))
+        let tried: Vec<bool> = all.into_iter().flatten().flatten().collect();
+        tried.contains(&false) && !tried.contains(&true)
     }
 }

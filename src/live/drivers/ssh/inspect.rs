@@ -3,7 +3,7 @@
 use crate::base::finding::{Code, Finding};
 use crate::base::help::Hint;
 use crate::live::drivers::ssh::SshDriver;
-use crate::live::drivers::ssh::probe::{ProbeFailure, ProbedHost};
+use crate::live::drivers::ssh::probe::{ProbeFailure, ProbedHost, connects_to_any};
 use crate::model::cluster::survey::DiskState;
 use crate::model::evidence::databases::{QUOTA, quota_setting};
 use crate::model::evidence::default_ids::{DEFAULT_IDS, rename_hints};
@@ -70,7 +70,8 @@ impl SshDriver {
         if disk.state == DiskState::Runs && listed.map(|member| &member.peer_urls) != own {
             let peers = disk.lists.iter().flatten().filter(|member| member.id != disk.member);
             let urls: Vec<_> = peers.flat_map(|member| &member.peer_urls).collect();
-            states.cut_off.extend(probed.reaches_none(&urls).await?.then(name));
+            let connects = connects_to_any(&self.client, probed.host(), &urls).await?;
+            states.cut_off.extend((connects == Some(false)).then(name));
         }
 
         Ok(InspectedData::Found(found.into()))

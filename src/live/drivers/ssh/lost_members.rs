@@ -25,8 +25,7 @@ impl SshDriver {
         let host = &job.place().host;
         let by_file = ProbeTarget::of_job(job, &self.topology, None);
         // The member's entry may have had its own unit and directories, so the file's defaults come second.
-        let by_ids =
-            ProbeTarget { supervisor: None, data_dir: None, wal_dir: None, ..by_file.clone() };
+        let by_ids = by_file.without_location();
         let has_defaults = by_file.supervisor.is_some() || by_file.data_dir.is_some();
 
         let mut has_unknown_etcd = false;

@@ -49,6 +49,7 @@ use tokio::time::sleep;
 
 use crate::base::finding::{Code, Finding};
 use crate::base::url::Url;
+use crate::live::drivers::ssh::SshDriver;
 use crate::live::drivers::ssh::script_runner::SshClient;
 use crate::live::storage::add_histories;
 use crate::model::cluster::member::{Health, Name};
@@ -97,7 +98,7 @@ struct ProbeNotes {
 
 /// How thorough a probe of all hosts is.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum ProbeDepth {
+pub(in crate::live::drivers) enum ProbeDepth {
     /// For planning: does not wait for the host of a dead member that the plan only removes.
     Plan,
     /// For an apply: waits for every host.
@@ -126,27 +127,28 @@ pub(super) struct ProbeFailure {
     pub api_server: Option<Box<ApiServer>>,
 }
 
-/// Probes the hosts of all live members and all entries. `topology` must have its secrets revealed.
-pub(super) async fn gather(
-    ssh: &SshClient,
-    topology: &Topology,
-    live: &Observation,
-    depth: ProbeDepth,
-    scope: &ProbeScope,
-) -> ProbeResults {
-    let (reports, notes) = probe_all(ssh, topology, live, depth, scope).await;
-    let hosts = MemberSites(reports.into_iter().map(|report| report.site).collect());
-    ProbeResults { hosts, templates: notes.templates, untested: notes.untested }
-}
+impl SshDriver {
+    /// Probes the hosts of all live members and all entries. `topology` must have its secrets revealed.
+    pub(super) async fn gather(
+        &self,
+        topology: &Topology,
+        live: &Observation,
+        depth: ProbeDepth,
+        scope: &ProbeScope,
+    ) -> ProbeResults {
+        let (reports, notes) = probe_all(&self.client, topology, live, depth, scope).await;
+        let hosts = MemberSites(reports.into_iter().map(|report| report.site).collect());
+        ProbeResults { hosts, templates: notes.templates, untested: notes.untested }
+    }
 
-/// Probes all hosts like `gather`, and also reads how each member's last start went.
-pub(super) async fn examine(
-    ssh: &SshClient,
-    topology: &Topology,
-    live: &Observation,
-    depth: ProbeDepth,
-) -> Vec<HostReport> {
-    probe_all(ssh, topology, live, depth, &ProbeScope::Whole).await.0
+    /// Probes all hosts like `gather`, and also reads how each member's last start went.
+    pub(in crate::live::drivers) async fn examine(
+        &self,
+        live: &Observation,
+        depth: ProbeDepth,
+    ) -> Vec<HostReport> {
+        probe_all(&self.client, &self.topology, live, depth, &ProbeScope::Whole).await.0
+    }
 }
 
 async fn probe_all(
@@ -242,7 +244,7 @@ impl<'a> ProbedHost<'a> {
         template: Option<&InstallationTemplate>,
     ) -> Result<Self, ProbeFailure> {
         let targets = std::slice::from_ref(&target);
-        let inventory = take_inventory(ssh, &target.host, targets).await;
+        let inventory = HostInventory::take(ProbeSession::new(ssh, &target.host), targets).await;
         let mut inventory = inventory.map_err(|why| ProbeFailure { why, api_server: None })?;
 
         let found = async {
@@ -295,15 +297,8 @@ impl<'a> ProbedHost<'a> {
     }
 
     async fn data_in_usual_places(&self) -> Result<BTreeSet<String>, Finding> {
-        let other_data = question("other_data", [&self.facts.data.path]);
-        Ok(self
-            .inventory
-            .session
-            .ask_one(other_data)
-            .await?
-            .all("path")
-            .map(str::to_owned)
-            .collect())
+        let answer = self.ask(question("other_data", [&self.facts.data.path])).await?;
+        Ok(answer.all("path").map(str::to_owned).collect())
     }
 
     /// Reads the member's recent crashes from its supervisor, and adds them to the facts.
@@ -314,7 +309,7 @@ impl<'a> ProbedHost<'a> {
 
     /// Reads which disks the host should have mounted for the member's data, and adds that to the facts.
     pub(super) async fn add_mounts(&mut self) -> Result<(), Finding> {
-        let answer = self.inventory.session.ask_one(boot::mounts(&self.facts)).await?;
+        let answer = self.ask(boot::mounts(&self.facts)).await?;
         self.facts.boot.mounts = self.inventory.boot_facts(&self.facts, &answer).mounts;
         Ok(())
     }
@@ -402,17 +397,9 @@ async fn read<'a>(
     host: &str,
     targets: &[ProbeTarget],
 ) -> Result<HostInventory<'a>, Finding> {
-    let mut inventory = take_inventory(ssh, host, targets).await?;
+    let mut inventory = HostInventory::take(ProbeSession::new(ssh, host), targets).await?;
     read_data_directories(&mut inventory, targets).await?;
     Ok(inventory)
-}
-
-async fn take_inventory<'a>(
-    ssh: &'a SshClient,
-    host: &str,
-    targets: &[ProbeTarget],
-) -> Result<HostInventory<'a>, Finding> {
-    HostInventory::take(ProbeSession { ssh, host: host.to_owned() }, targets).await
 }
 
 async fn read_data_directories(

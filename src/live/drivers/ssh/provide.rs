@@ -12,12 +12,11 @@ use crate::live::drivers::script::for_provision;
 use crate::live::drivers::ssh::member_keys::{GENERATED, NewKey};
 use crate::live::drivers::ssh::script_runner::log_sent;
 use crate::live::drivers::ssh::{SshDriver, peer_programs};
-use crate::live::supplies::issue::{self, Signer};
+use crate::live::supplies::issue;
 use crate::live::supplies::release::{FileContent, Programs};
 use crate::model::evidence::hosts::{
     Certificate, Clocks, NewCertificate, ReasonToIssue, TlsContent, TlsRecord, TlsWrite,
 };
-use crate::model::topology::TlsSide;
 use crate::plan::provisioning::{Account, Binaries, BinarySource, PROGRAMS, Provided, Provision};
 
 /// How long a host may take to accept one block of a file, or to sync them all.
@@ -153,11 +152,6 @@ impl SshDriver {
         }
     }
 
-    fn signer(&self, side: TlsSide) -> Result<Signer, Finding> {
-        self.supplies
-            .signer(side, |question| self.client.login.terminal.as_ref()?.ask_secret(question))
-    }
-
     fn issue(
         &self,
         write: &TlsWrite,
@@ -169,11 +163,14 @@ impl SshDriver {
         let own = seconds(&now()).unwrap_or_default();
         let of_hosts = of_hosts.unwrap_or(Clocks::at(own));
         let clocks = Clocks { earliest: of_hosts.earliest.min(own), ..of_hosts };
-        self.signer(write.signing_side())?.issue(new, new_key, clocks).map_err(|why| {
-            Code::CannotIssue
-                .refusal(format!("cannot issue `{}` for {}", write.path, write.member))
-                .detail(why)
-        })
+        let ask = |question| self.client.login.terminal.as_ref()?.ask_secret(question);
+        self.supplies.signer(write.signing_side(), ask)?.issue(new, new_key, clocks).map_err(
+            |why| {
+                Code::CannotIssue
+                    .refusal(format!("cannot issue `{}` for {}", write.path, write.member))
+                    .detail(why)
+            },
+        )
     }
 }
 

@@ -2,10 +2,9 @@
 
 use crate::base::finding::Finding;
 use crate::live::drivers::script::{Script, ScriptInputs};
-use crate::live::drivers::ssh::{SshDriver, probe};
+use crate::live::drivers::ssh::{ProbeDepth, SshDriver};
 use crate::model::cluster::observation::Observation;
-use crate::model::evidence::hosts::MemberSites;
-use crate::model::evidence::hosts::ProbeScope;
+use crate::model::evidence::hosts::{MemberSites, ProbeScope};
 use crate::model::record::reboots::BootId;
 use crate::plan::job::Job;
 
@@ -13,15 +12,7 @@ impl SshDriver {
     /// Probes all hosts again, without cached answers, because a hook may have changed any of them.
     pub(in crate::live::drivers) async fn fresh_facts(&self, live: &Observation) -> MemberSites {
         self.client.recent.forget();
-        probe::gather(
-            &self.client,
-            &self.topology,
-            live,
-            probe::ProbeDepth::Run,
-            &ProbeScope::Whole,
-        )
-        .await
-        .hosts
+        self.gather(&self.topology, live, ProbeDepth::Run, &ProbeScope::Whole).await.hosts
     }
 
     /// Reboots a job's host. Does nothing if the host has already rebooted since it had the id `boot`.

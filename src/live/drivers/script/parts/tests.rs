@@ -11,6 +11,11 @@ use crate::model::cluster::member::ClusterId;
 use crate::model::cluster::op::DataLocation;
 use crate::model::evidence::hosts::{ApiServer, Kubelet, ManifestState};
 
+fn new_file(path: String) -> FileWrite {
+    let (after, owner) = (b"new".into(), "root".into());
+    FileWrite { path, before: None, after, mode: "600", owner, private_to: None }
+}
+
 /// Every job that runs over ssh, with a unit, a static pod and a container.
 fn over_ssh() -> Vec<(Job, ScriptInputs)> {
     let at = DataLocation::default;
@@ -30,14 +35,7 @@ fn over_ssh() -> Vec<(Job, ScriptInputs)> {
         mounts: Vec::new(),
         owns_data: true,
     };
-    let file = FileWrite {
-        path: "/it's".into(),
-        before: None,
-        after: b"a".into(),
-        mode: "600",
-        owner: "root".into(),
-        private_to: None,
-    };
+    let file = new_file("/it's".into());
     let container = r#"{ "engine": "docker", "isEngineUp": true, "names": ["a"], "mounts": [], "hasHostNetwork": true }"#;
     let container = ScriptSupervisor::Container(
         serde_json::from_str(container).unwrap(),
@@ -151,15 +149,7 @@ fn a_manifest_that_an_earlier_script_has_put_back_is_not_written_again() {
     let manifest = &format!("{}/etcd.yaml", folder.path().display());
     std::fs::write(manifest, "new").unwrap();
     for before in [None, Some(b"old".into())] {
-        let path = ManifestState::parked(manifest);
-        let file = FileWrite {
-            path,
-            before,
-            after: b"new".into(),
-            mode: "600",
-            owner: "root".into(),
-            private_to: None,
-        };
+        let file = FileWrite { before, ..new_file(ManifestState::parked(manifest)) };
         let parts = [
             ShellFile::MemberData,
             ShellFile::LockHost,
@@ -180,12 +170,10 @@ fn a_manifest_that_an_earlier_script_has_put_back_is_not_written_again() {
 fn a_file_with_a_secret_and_its_backup_become_private() {
     let folder = tempfile::tempdir().unwrap();
     let write = |name: &str, private_to: Option<&str>| FileWrite {
-        path: format!("{}/{name}", folder.path().display()),
         before: Some(Vec::new()),
-        after: b"new".into(),
         mode: "644",
-        owner: "root".into(),
         private_to: private_to.map(str::to_owned),
+        ..new_file(format!("{}/{name}", folder.path().display()))
     };
     let parts = [ShellFile::MemberData, ShellFile::LockHost, ShellFile::WriteSettingsOverSsh];
     let script = parts.map(ShellFile::text).join("\n")

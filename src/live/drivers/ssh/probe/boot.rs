@@ -15,7 +15,7 @@ use crate::model::record::reboots::BootId;
 impl SshDriver {
     /// Reads a host's current boot id. Fails with a "not yet" finding while the host is shutting down.
     pub(in crate::live) async fn boot_id(&self, host: &str) -> Result<BootId, Finding> {
-        let session = ProbeSession { ssh: &self.client, host: host.to_owned() };
+        let session = ProbeSession::new(&self.client, host);
         let answer = session.ask_one("current_boot".to_owned()).await?;
         if answer.get("ending").is_some() {
             return Err(Code::MemberBlocksReboots.not_yet(format!("`{host}` is shutting down")));

@@ -51,7 +51,7 @@ pub(super) fn history<'a>(
     facts: &HostFacts,
     answer: impl Fn(EventSource) -> &'a ProbeAnswer,
 ) -> Option<Box<CrashHistory>> {
-    let now = number(answer(EventSource::Clock), "now")?;
+    let now = answer(EventSource::Clock).number("now")?;
     // A container in a unit may be restarted by either systemd or its engine.
     let histories = [
         of_unit(answer(EventSource::Unit), now),
@@ -111,7 +111,7 @@ fn of_unit(unit: &ProbeAnswer, now: u64) -> CrashHistory {
 
     let (mut has_exited, mut is_automatic) = (false, false);
     for entry in unit.records("at") {
-        let Some(at) = number(&entry, "at") else { continue };
+        let Some(at) = entry.number("at") else { continue };
         let Some(event) = entry.get("message").and_then(UnitEvent::parse) else { continue };
         let seconds_ago = now.saturating_sub(at);
 
@@ -141,7 +141,7 @@ fn of_unit(unit: &ProbeAnswer, now: u64) -> CrashHistory {
         }
     }
 
-    if let Some(restarts) = number::<usize>(unit, "restarts") {
+    if let Some(restarts) = unit.number::<usize>("restarts") {
         history.keep_last(restarts.saturating_add(usize::from(has_exited)));
     }
     history.crashes.retain(|crash| crash.seconds_ago <= CRASH_WINDOW);
@@ -158,7 +158,7 @@ fn of_container(container: &ProbeAnswer, now: u64) -> CrashHistory {
 
     // The engine may have dropped the older events. A start that it has counted follows an exit.
     let events = container.records("at");
-    let oldest = events.first().and_then(|event| number(event, "at")).unwrap_or(u64::MAX);
+    let oldest = events.first().and_then(|event| event.number("at")).unwrap_or(u64::MAX);
     let logged = container.all("logged-start").filter_map(|at| at.parse::<u64>().ok());
     let begins_with_start = events.first().is_some_and(|it| it.get("action") == Some("start"));
     let earlier = logged.filter(|at| at + EVENT_DELAY <= oldest);
@@ -168,19 +168,18 @@ fn of_container(container: &ProbeAnswer, now: u64) -> CrashHistory {
     }
 
     for event in events {
-        let Some(at) = number(&event, "at") else { continue };
+        let Some(at) = event.number("at") else { continue };
         let seconds_ago = now.saturating_sub(at);
 
         if event.get("action") == Some("start") {
             history.uptime_seconds = Some(seconds_ago);
         } else {
-            let exit =
-                number(&event, "status").map_or(ExitReason::Unknown, ExitReason::from_status);
+            let exit = event.number("status").map_or(ExitReason::Unknown, ExitReason::from_status);
             history.add_crash(seconds_ago, exit);
         }
     }
 
-    history.keep_last(number(container, "restarts").unwrap_or_default());
+    history.keep_last(container.number("restarts").unwrap_or_default());
     history
 }
 
@@ -189,7 +188,7 @@ fn of_container(container: &ProbeAnswer, now: u64) -> CrashHistory {
 fn of_pod(pod: &ProbeAnswer, now: u64, has_process: bool) -> CrashHistory {
     let logs = pod.records("written");
     let mut starts: Vec<u64> = pod.all("created").filter_map(|at| at.parse().ok()).collect();
-    starts.retain(|start| Some(*start) >= number(pod, "booted"));
+    starts.retain(|start| Some(*start) >= pod.number("booted"));
 
     let mut history = CrashHistory::default();
     let mut has_excused_an_exit = false;
@@ -208,7 +207,7 @@ fn of_pod(pod: &ProbeAnswer, now: u64, has_process: bool) -> CrashHistory {
         }
 
         let is_own =
-            |log: &&ProbeAnswer| number(log, "began").is_some_and(|at| (start..end).contains(&at));
+            |log: &&ProbeAnswer| log.number("began").is_some_and(|at| (start..end).contains(&at));
         let Some(file) = logs.iter().find(is_own) else {
             // Without its log, one exit may be a requested restart. etcdplan makes a new pod for a second one.
             if has_excused_an_exit {
@@ -218,8 +217,8 @@ fn of_pod(pod: &ProbeAnswer, now: u64, has_process: bool) -> CrashHistory {
             continue;
         };
 
-        let log = EtcdLog::read(&[file.all("log").collect::<Vec<_>>().join("\n")], &[], None);
-        let ago = |name| now.saturating_sub(number(file, name).unwrap_or(end));
+        let log = EtcdLog::read(&[file.text("log")], &[], None);
+        let ago = |name| now.saturating_sub(file.number(name).unwrap_or(end));
         if log.was_asked_to_stop {
             history.crashes.clear();
         } else if log.is_fatal {
@@ -237,10 +236,6 @@ fn of_pod(pod: &ProbeAnswer, now: u64, has_process: bool) -> CrashHistory {
         }
     }
     history
-}
-
-fn number<T: std::str::FromStr>(answer: &ProbeAnswer, name: &str) -> Option<T> {
-    answer.get(name)?.parse().ok()
 }
 
 impl UnitEvent {

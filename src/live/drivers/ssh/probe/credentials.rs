@@ -39,8 +39,7 @@ pub(in crate::live::drivers::ssh) struct CredentialProbe<'a> {
 
 impl<'a> CredentialProbe<'a> {
     pub(in crate::live::drivers::ssh) fn new(ssh: &'a SshClient, host: &str) -> Self {
-        let session = ProbeSession { ssh, host: host.to_owned() };
-        Self { session, databases: OnceCell::new() }
+        Self { session: ProbeSession::new(ssh, host), databases: OnceCell::new() }
     }
 
     /// Returns the host's answer about the processes that have a database open.

@@ -75,7 +75,7 @@ impl ProbeSession<'_> {
                 None => own.first_entry.is_some() && own.first_entry != data.first_entry,
             };
 
-            let idle_seconds = record.get("idle").and_then(|seconds| seconds.parse().ok());
+            let idle_seconds = record.number("idle");
             let (path, revision) = (data.path, last.revision());
             found.push(UnusedData { path, revision, idle_seconds, has_other_history });
         }
@@ -86,7 +86,7 @@ impl ProbeSession<'_> {
 
 impl DatabaseReader for SshClient {
     async fn read(&self, site: &MemberSite, wanted: ExcerptQuery<'_>) -> Option<DatabaseExcerpt> {
-        let session = ProbeSession { ssh: self, host: site.host.clone() };
+        let session = ProbeSession::new(self, &site.host);
         session.database(&format!("{}/member", site.data()?.path), wanted).await.ok()?
     }
 }
@@ -99,7 +99,7 @@ pub(super) fn is_damaged(header: &ProbeAnswer) -> bool {
 /// Starts an excerpt from the answer to `database_header`. Returns `None` if there is no database, or if its pages
 /// cannot be stored on this machine.
 fn excerpt(header: &ProbeAnswer) -> Option<DatabaseExcerpt> {
-    let size = header.get("size")?.parse().ok().filter(|size| *size > 0)?;
+    let size = header.number("size").filter(|size| *size > 0)?;
     let mut database = DatabaseExcerpt::new(size).ok()?;
     add_pages(&mut database, header)?;
     Some(database)
@@ -107,7 +107,7 @@ fn excerpt(header: &ProbeAnswer) -> Option<DatabaseExcerpt> {
 
 fn add_pages(database: &mut DatabaseExcerpt, answer: &ProbeAnswer) -> Option<()> {
     for part in answer.records("at") {
-        database.add(part.get("at")?.parse().ok()?, &part.bytes("bytes")?).ok()?;
+        database.add(part.number("at")?, &part.bytes("bytes")?).ok()?;
     }
     Some(())
 }

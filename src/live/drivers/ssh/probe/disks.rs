@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::live::drivers::ssh::probe::session::{ProbeAnswer, question};
+use crate::model::etcd_config::StoredSettings;
 use crate::model::evidence::hosts::{FileSystem, HostFacts, ListedMount};
 
 /// The most space that ext4 reports as free, but withholds even from root.
@@ -11,21 +12,16 @@ const WITHHELD_KIB: u64 = 16 << 10;
 /// Builds the probe command for the file systems that steps may write to. The plan is not known yet, so it covers every
 /// file that a setting could be written to.
 pub(super) fn of_written_paths(facts: &HostFacts) -> String {
-    let places = facts.stored.iter().flat_map(|stored| {
-        stored
-            .settings
-            .values()
-            .map(|setting| &setting.place)
-            .chain(&stored.for_flags)
-            .chain([&stored.for_variables])
-    });
-    let paths = places
-        .map(|place| &place.file)
-        .chain([&facts.data.path])
-        .chain(&facts.data.wal_dir)
-        .map(String::as_str);
+    let files = facts.stored.iter().flat_map(writable_files);
+    let paths = files.chain([&facts.data.path]).chain(&facts.data.wal_dir).map(String::as_str);
     let paths = paths.chain(facts.supervisor.boot_record()).chain(facts.supervisor.work_folders());
     question("file_systems", paths.filter(|path| path.starts_with('/')).collect::<BTreeSet<_>>())
+}
+
+/// Returns every file that a setting could be written to.
+pub(super) fn writable_files(stored: &StoredSettings) -> impl Iterator<Item = &String> {
+    let places = stored.settings.values().map(|setting| &setting.place);
+    places.chain(&stored.for_flags).chain([&stored.for_variables]).map(|place| &place.file)
 }
 
 pub(super) fn file_systems(answer: &ProbeAnswer) -> BTreeMap<String, FileSystem> {

@@ -8,7 +8,7 @@ use crate::live::drivers::ssh::probe::find_supervisor_and_data::FoundMember;
 use crate::live::drivers::ssh::probe::installation::Installation;
 use crate::live::drivers::ssh::probe::inventory::HostInventory;
 use crate::live::drivers::ssh::probe::parse::{RawDirectory, RawProcess};
-use crate::live::drivers::ssh::probe::{ProbeTarget, api_server, kubelet, originals};
+use crate::live::drivers::ssh::probe::{ProbeTarget, api_server, disks, kubelet, originals};
 use crate::model::etcd_config;
 use crate::model::etcd_config::{SettingName, SettingSyntax, SettingValues, StoredSettings};
 use crate::model::evidence::hosts::{
@@ -103,9 +103,7 @@ impl HostInventory<'_> {
 
     /// Finds the files that a setting could be written to, and that a configuration tool manages.
     fn generated_files(&self, stored: &StoredSettings) -> Vec<GeneratedFile> {
-        let places = stored.settings.values().map(|setting| &setting.place);
-        let places = places.chain(&stored.for_flags).chain([&stored.for_variables]);
-        let paths: BTreeSet<_> = places.map(|place| &place.file).collect();
+        let paths: BTreeSet<_> = disks::writable_files(stored).collect();
         let detect =
             |path: &String| GeneratedFile::detect(path, self.files.fetched(path)?.text.as_ref()?);
         paths.into_iter().filter_map(detect).collect()

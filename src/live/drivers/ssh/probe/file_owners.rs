@@ -8,7 +8,7 @@ use crate::live::drivers::ssh::probe::installation::Installation;
 use crate::live::drivers::ssh::probe::inventory::HostInventory;
 use crate::live::drivers::ssh::probe::session::{ProbeAnswer, ProbeSession, question};
 use crate::live::drivers::ssh::probe::text;
-use crate::model::etcd_config;
+use crate::model::etcd_config::StoredSettings;
 use crate::model::evidence::hosts::HostFacts;
 use crate::plan::provisioning::{InstallationAnswer, InstallationQuery};
 use crate::plan::start_settings::{files, names_a_file};
@@ -21,7 +21,7 @@ impl SshDriver {
         &self,
         query: &InstallationQuery,
     ) -> Result<InstallationAnswer, Finding> {
-        let session = ProbeSession { ssh: &self.client, host: query.host.clone() };
+        let session = ProbeSession::new(&self.client, &query.host);
         let mut used = BTreeMap::new();
         if !query.files.is_empty() {
             used = HostInventory::take(session.clone(), &[]).await?.files_of_others(query);
@@ -104,8 +104,7 @@ impl HostInventory<'_> {
             if self.installations.iter().any(|it| is_own(it) && it.has(process)) {
                 continue;
             }
-            let values =
-                etcd_config::of_process(&process.arguments, &process.environment, |_| false);
+            let values = process.settings();
             let named = values.iter().filter(|(key, _)| names_a_file(key));
             let paths = named.filter_map(|(_, path)| self.engines.host_path(process, path));
             let program = (!process.is_contained).then(|| format!("/proc/{}/exe", process.pid));
@@ -116,7 +115,7 @@ impl HostInventory<'_> {
 
         for other in self.installations.iter().filter(|it| it.is_for_etcd() && !is_own(it)) {
             let supervisor = other.supervisor();
-            let values = other.settings().map_or_default(etcd_config::StoredSettings::values);
+            let values = other.settings().map_or_default(StoredSettings::values);
             let mut paths: Vec<_> = files(&values, &supervisor).map(|(_, path)| path).collect();
             paths.extend(supervisor.plain_unit().and_then(|unit| unit.program.clone()));
             if let Installation::Unit { service: Some(service), .. } = other {

@@ -68,23 +68,6 @@ impl Installation {
         })
     }
 
-    pub(super) fn pod(
-        manifest: &str,
-        text: &str,
-        state: ManifestState,
-        is_managed: bool,
-        files: &FetchedFiles,
-    ) -> Option<Self> {
-        let pod = EtcdPod::read(manifest, text, files)?;
-        Some(Self::Pod {
-            manifest: manifest.to_owned(),
-            text: text.to_owned(),
-            state,
-            is_managed,
-            pod,
-        })
-    }
-
     /// The name of the unit or container, or the path of the manifest.
     pub(super) fn name(&self) -> &str {
         match self {

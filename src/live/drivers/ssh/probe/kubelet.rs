@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde::Deserialize;
 
 use crate::live::drivers::ssh::probe::installation::{Installation, InstallationTemplate};
-use crate::model::etcd_config::FetchedFiles;
+use crate::model::etcd_config::{EtcdPod, FetchedFiles};
 use crate::model::evidence::hosts::ManifestState;
 
 /// kubeadm's directory for static pods. It is assumed if no kubelet's flags or configuration name one.
@@ -80,20 +80,21 @@ pub(super) fn pods(
     templates: &[InstallationTemplate],
     files: &FetchedFiles,
 ) -> Vec<Installation> {
-    let present = manifests(kubelets, files);
-    let mut pods = Vec::new();
-    for StaticPodFile { path, state, text, is_managed } in &present {
-        pods.extend(Installation::pod(path, text, *state, *is_managed, files));
-    }
-
+    let (present, mut absent) = (manifests(kubelets, files), Vec::new());
     for template in templates {
         if let InstallationTemplate::Pod { manifest, text } = template
             && present.iter().all(|other| other.path != *manifest)
         {
-            pods.extend(Installation::pod(manifest, text, ManifestState::Absent, false, files));
+            let (path, state) = (manifest.clone(), ManifestState::Absent);
+            absent.push(StaticPodFile { path, state, text, is_managed: false });
         }
     }
-    pods
+
+    let read = |StaticPodFile { path, state, text, is_managed }| {
+        let pod = EtcdPod::read(&path, text, files)?;
+        Some(Installation::Pod { manifest: path, text: text.to_owned(), state, is_managed, pod })
+    };
+    present.into_iter().chain(absent).filter_map(read).collect()
 }
 
 fn configured(text: &str) -> Option<String> {

@@ -85,7 +85,7 @@ impl ProbeSession<'_> {
             && !last.log.is_fatal
             && let Some(question) = log_of_recent_starts(&facts.supervisor)
         {
-            let log = self.ask_one(question).await?.all("log").collect::<Vec<_>>().join("\n");
+            let log = self.ask_one(question).await?.text("log");
             last.previous_error = EtcdLog::previous_error(&log, &secrets);
         }
 
@@ -154,11 +154,11 @@ impl ProbeSession<'_> {
             Supervisor::Unknown => (pod, EtcdProcessState::Stopped),
         };
 
-        let number = |answer: &ProbeAnswer, name| answer.get(name)?.parse::<u64>().ok();
-        let lines = |answer: &ProbeAnswer| answer.all("log").collect::<Vec<_>>().join("\n");
-        let mut sources = vec![lines(answer), answer.get("error").unwrap_or_default().to_owned()];
+        let number = ProbeAnswer::number::<u64>;
+        let mut sources =
+            vec![answer.text("log"), answer.get("error").unwrap_or_default().to_owned()];
         if number(file, "modified") >= number(answer, "began") {
-            sources.push(lines(file));
+            sources.push(file.text("log"));
         }
 
         let now = number(answers.to(&LastStartQuestion::Time), "now");
@@ -293,7 +293,7 @@ fn exceeded_timeout(unit: &ProbeAnswer) -> Option<String> {
     let limit = unit.get("limit").filter(|limit| !["0", "infinity"].contains(limit))?;
     // Without a unit, systemd means seconds.
     let allowed = limit.parse().map(Duration::from_secs).or(humantime::parse_duration(limit)).ok();
-    let took = unit.get("took").and_then(|micros| micros.parse().ok()).map(Duration::from_micros);
+    let took = unit.number("took").map(Duration::from_micros);
     let is_slow = took.zip(allowed).is_some_and(|(took, allowed)| took > allowed);
     (is_slow || unit.get("outcome") == Some("timeout")).then(|| limit.to_owned())
 }
@@ -327,7 +327,7 @@ fn of_container(container: &ProbeAnswer) -> EtcdProcessState {
 
 /// Interprets a container's exit code. An engine reports a signal as 128 plus its number.
 fn of_exit(container: &ProbeAnswer) -> EtcdProcessState {
-    match container.get("code").and_then(|code| code.parse::<u8>().ok()) {
+    match container.number::<u8>("code") {
         Some(code @ 129..=159) => EtcdProcessState::Killed { signal: code - 128 },
         _ => EtcdProcessState::Failed,
     }

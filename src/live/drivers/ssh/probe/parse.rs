@@ -83,14 +83,14 @@ pub(super) fn processes(answer: &ProbeAnswer, booted: Option<i64>) -> Vec<RawPro
         let units = record.all("cgroup").flat_map(|line| line.split('/'));
         let (data_dir, mark) = record.get("name")?.rsplit_once("/member/snap/db")?;
         Some(RawProcess {
-            pid: record.get("pid")?.parse().ok()?,
+            pid: record.number("pid")?,
             data_dir: data_dir.to_owned(),
             has_deleted_database: !mark.is_empty(),
             database: record.get("file")?.to_owned(),
             is_contained: record.get("contained").is_some(),
             began: booted.map(|booted| booted + 10 * ticks),
             unit: units.filter(|part| part.ends_with(".service")).last().map(str::to_owned),
-            cgroups: record.all("cgroup").collect::<Vec<_>>().join("\n"),
+            cgroups: record.text("cgroup"),
             arguments: record.words("arguments"),
             environment: variables(record.words("environment").iter().map(String::as_str)),
         })

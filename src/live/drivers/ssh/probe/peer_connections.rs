@@ -47,7 +47,7 @@ impl SshDriver {
         let others = live.members.iter().filter(|it| it.id != own.id && it.health.may_run());
         let peers: Vec<_> = others.map(|peer| addresses(peer, sites)).collect();
 
-        let session = ProbeSession { ssh: &self.client, host: start.place().host.clone() };
+        let session = ProbeSession::new(&self.client, &start.place().host);
         let ask = async || {
             let question = format!("ss -tnip state established sport = :{port}");
             settles_in(

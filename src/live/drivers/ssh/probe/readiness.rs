@@ -603,7 +603,7 @@ fn dependents(answer: &ProbeAnswer) -> Vec<String> {
 }
 
 /// Parses the result of the connection attempt to each peer.
-pub(super) fn reached(
+fn reached(
     answer: &ProbeAnswer,
     peers: &BTreeSet<&str>,
     own: Option<&Installation>,
@@ -634,10 +634,10 @@ pub(in crate::live::drivers::ssh) async fn connects_to_any(
     ssh: &SshClient,
     host: &str,
     urls: &[&Url],
-) -> Option<bool> {
+) -> Result<Option<bool>, Finding> {
     let addresses = urls.iter().map(|url| url.authority()).collect();
-    let session = ProbeSession { ssh, host: host.to_owned() };
-    let results =
-        reached(&session.ask_one(question("reach", &addresses)).await.ok()?, &addresses, None);
-    (!results.is_empty()).then(|| results.values().any(|how| *how == PeerReachability::Connected))
+    let answer = ProbeSession::new(ssh, host).ask_one(question("reach", &addresses)).await?;
+    let results = reached(&answer, &addresses, None);
+    let has_connected = results.values().any(|how| *how == PeerReachability::Connected);
+    Ok((!results.is_empty()).then_some(has_connected))
 }

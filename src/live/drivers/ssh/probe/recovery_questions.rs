@@ -1,14 +1,13 @@
 //! The questions of a recovery: which programs a host has, what they say about its data, and how much room it has.
 
 use crate::base::finding::Finding;
-use crate::base::url::Url;
 use crate::base::version::Version;
 use crate::live::drivers::script::UNLIMITED;
 use crate::live::drivers::ssh::probe::installation::Installation;
-use crate::live::drivers::ssh::probe::readiness::{reached, tools, tools_of_unit};
+use crate::live::drivers::ssh::probe::readiness::{tools, tools_of_unit};
 use crate::live::drivers::ssh::probe::session::{ProbeAnswer, question};
 use crate::live::drivers::ssh::probe::{ProbedHost, readiness};
-use crate::model::evidence::hosts::{EtcdStarter, EtcdTools, PeerReachability};
+use crate::model::evidence::hosts::{EtcdStarter, EtcdTools};
 
 /// The etcdplan on a host's `PATH`.
 #[derive(Debug)]
@@ -162,17 +161,7 @@ impl ProbedHost<'_> {
         })
     }
 
-    /// Whether the host failed to connect to all of these URLs. False if it could not try.
-    pub(in crate::live::drivers::ssh) async fn reaches_none(
-        &self,
-        urls: &[&Url],
-    ) -> Result<bool, Finding> {
-        let peers = urls.iter().map(|url| url.authority()).collect();
-        let results = reached(&self.ask(question("reach", &peers)).await?, &peers, None);
-        Ok(!results.is_empty() && results.values().all(|how| *how != PeerReachability::Connected))
-    }
-
-    async fn ask(&self, question: String) -> Result<ProbeAnswer, Finding> {
+    pub(super) async fn ask(&self, question: String) -> Result<ProbeAnswer, Finding> {
         self.inventory.session.ask_one(question).await
     }
 }

@@ -18,17 +18,11 @@ pub(super) struct DisplacedMember {
 }
 
 impl ProbeTarget {
-    /// Returns the target without its unit and directories, to search the whole host. Returns `None` if the file names
-    /// no location, or there is no member yet.
+    /// Returns the target for a search of the whole host, unless the file names no location or there is no member yet.
     fn anywhere(&self) -> Option<Self> {
         let is_located =
             self.supervisor.is_some() || self.data_dir.is_some() || self.wal_dir.is_some();
-        (is_located && self.member.is_some()).then(|| Self {
-            supervisor: None,
-            data_dir: None,
-            wal_dir: None,
-            ..self.clone()
-        })
+        (is_located && self.member.is_some()).then(|| self.without_location())
     }
 
     fn data_without_wal(&self) -> Option<DataAndWalDirs> {

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::process;
+use std::str::FromStr;
 use std::time::Duration;
 
 use base64::Engine as _;
@@ -17,7 +18,7 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[derive(Clone)]
 pub(super) struct ProbeSession<'a> {
-    pub ssh: &'a SshClient,
+    ssh: &'a SshClient,
     pub host: String,
 }
 
@@ -49,7 +50,11 @@ fn key(set_up: Option<&String>, question: &str) -> String {
     format!("{}\n{question}", set_up.map_or("", String::as_str))
 }
 
-impl ProbeSession<'_> {
+impl<'a> ProbeSession<'a> {
+    pub(super) fn new(ssh: &'a SshClient, host: &str) -> Self {
+        Self { ssh, host: host.to_owned() }
+    }
+
     /// Asks all questions in one round trip.
     pub(super) async fn ask(&self, questions: &[String]) -> Result<Vec<ProbeAnswer>, Finding> {
         self.ask_within(ANSWER_TIMEOUT, questions).await
@@ -230,6 +235,15 @@ impl ProbeAnswer {
 
     pub(super) fn get(&self, name: &str) -> Option<&str> {
         self.all(name).next()
+    }
+
+    pub(super) fn number<T: FromStr>(&self, name: &str) -> Option<T> {
+        self.get(name)?.parse().ok()
+    }
+
+    /// Returns [`all`](Self::all) values of a name as one text.
+    pub(super) fn text(&self, name: &str) -> String {
+        self.all(name).collect::<Vec<_>>().join("\n")
     }
 
     pub(super) fn bytes(&self, name: &str) -> Option<Vec<u8>> {

@@ -105,6 +105,11 @@ impl ProbeTarget {
         }
     }
 
+    /// Returns the target without its unit and directories, to search the whole host.
+    pub(in crate::live::drivers::ssh) fn without_location(&self) -> Self {
+        Self { supervisor: None, data_dir: None, wal_dir: None, ..self.clone() }
+    }
+
     /// The name of the member's unit, if known. Those of manifests and containers have characters that no unit has.
     pub(super) fn unit(&self) -> Option<&str> {
         self.supervisor.as_deref().filter(|name| !name.contains(['/', ' ']))
