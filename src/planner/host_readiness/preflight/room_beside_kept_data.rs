@@ -72,17 +72,14 @@ impl PreflightChecker<'_> {
 
 #[cfg(test)]
 mod tests {
-    use crate::model::cluster::member::Health;
     use crate::model::evidence::hosts::DataState;
     use crate::planner::host_readiness::tests::fixture::Bed;
-    use crate::planner::host_readiness::tests::fixture::codes;
 
     /// The peers use 100,000 KiB each, and so does the old data of the dead m3.
     fn dead_member_with(free_kib: u64) -> Bed {
         let mut bed = Bed::replacement_in_place();
-        bed.live.members[2].health = Health::Dead;
+        bed.kill(3);
         bed.live.members[2].endpoint = None;
-        bed.host(3).process = None;
         bed.host(3).readiness.free_kib = Some(free_kib);
         bed
     }
@@ -91,7 +88,7 @@ mod tests {
     fn unverified_data_is_not_deleted_for_room() {
         assert_eq!(dead_member_with(200_000).findings(), "");
         let mut bed = dead_member_with(199_999);
-        assert_eq!(codes(&bed.review().findings), "E0373");
+        assert_eq!(bed.codes(), "E0373");
         bed.assert_finds("move `/data/m3/member`");
 
         bed.topology.policy.wipe_removed = true;
@@ -108,11 +105,11 @@ mod tests {
     #[test]
     fn a_disk_that_is_too_small_anyway_is_no_reason_to_delete_data() {
         let mut bed = dead_member_with(99_999);
-        assert_eq!(codes(&bed.review().findings), "E0512");
+        assert_eq!(bed.codes(), "E0512");
 
         let host = bed.host(3);
         (host.data.state, host.data.owner, host.readiness.used_kib) = (DataState::Empty, None, 0);
         host.readiness.free_kib = Some(199_999);
-        assert_eq!(codes(&bed.review().findings), "E0512");
+        assert_eq!(bed.codes(), "E0512");
     }
 }

@@ -1,16 +1,16 @@
 //! A member must not take another's place behind a firewall that keeps its clients out.
 
-use super::fixture::{Bed, codes};
+use super::fixture::Bed;
 use crate::model::cluster::member::Role;
 use crate::model::evidence::hosts::PeerReachability::{self, Connected, Failed, Refused};
 
 /// Whether the plan is refused if the other hosts get `new` from m4's client port, and m4's host gets `old` from m1's.
 fn is_refused(mut bed: Bed, new: [&PeerReachability; 2], old: &PeerReachability) -> bool {
     for (number, how) in (1..).zip(new) {
-        bed.host(number).readiness.reach.insert("10.0.0.4:2379".to_owned(), how.clone());
+        bed.reach(number, "10.0.0.4:2379", how.clone());
     }
-    bed.host(4).readiness.reach.insert("10.0.0.1:2379".to_owned(), old.clone());
-    codes(&bed.review().findings).contains("E0356")
+    bed.reach(4, "10.0.0.1:2379", old.clone());
+    bed.codes().contains("E0356")
 }
 
 #[test]

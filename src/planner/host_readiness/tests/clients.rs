@@ -87,7 +87,7 @@ fn the_second_stage_waits_until_a_listed_client_trusts_the_new_ca() {
 fn a_client_keeps_its_login_by_a_common_name() {
     let own = root("own");
     let mut bed = Bed::with_tls("m1 m2 m3", &[&own]);
-    (1..=3).for_each(|host| bed.store(host, "ETCD_CLIENT_CERT_AUTH", "true"));
+    bed.store_everywhere("ETCD_CLIENT_CERT_AUTH", "true");
     bed.ask_for("ETCD_CLIENT_CERT_AUTH", "false");
     bed.topology.policy.allow_weaker_tls = true;
     assert!(bed.planned().applyable, "{}", shown(&bed.planned()));
@@ -114,10 +114,7 @@ fn no_client_holds_a_repair_back() {
     let mut bed = Bed::with_tls("m1 m2 m4", &[&own]);
     bed.put(CA, &[&own, &apps]);
     bed.list_client(&apps, NOW + 99 * DAY);
-    bed.topology.members[2]
-        .host
-        .env
-        .insert("ETCD_CLIENT_CERT_ALLOWED_HOSTNAME".into(), "apps.example".into());
+    bed.ask_of_third("ETCD_CLIENT_CERT_ALLOWED_HOSTNAME", "apps.example");
     bed.kill(3);
     let plan = bed.planned();
     assert!(plan.applyable && codes(&plan.findings).contains("W0357"), "{}", shown(&plan));

@@ -56,7 +56,7 @@ fn a_container_that_cannot_start_again_is_replaced_elsewhere() {
         (|bed| bed.host(3).unsupported = Some(UnsupportedContainer::RemovedAtStop), "`--rm`"),
         (
             |bed| {
-                bed.topology.members[2].host.env.insert("ETCD_SNAPSHOT_COUNT".into(), "5".into());
+                bed.ask_of_third("ETCD_SNAPSHOT_COUNT", "5");
                 bed.host(3).stored.as_mut().unwrap().for_flags[0].syntax = SettingSyntax::Engine;
             },
             "no file has them",
@@ -126,7 +126,7 @@ fn a_network_of_its_own_needs_published_ports() {
     of_m3(&mut bed).container.published_ports = vec![2379, 2380];
     bed.store(3, "ETCD_LISTEN_CLIENT_URLS", "https://0.0.0.0:2379");
     bed.store(3, "ETCD_LISTEN_PEER_URLS", "https://0.0.0.0:2380");
-    assert!(!bed.findings().contains("E05"), "{}", bed.findings());
+    bed.assert_lacks("E05");
 }
 
 #[test]
@@ -137,7 +137,7 @@ fn behind_a_wrapper_only_a_member_that_would_join_is_replaced_in_place() {
     bed.assert_finds("could not join again");
     let running = bed.host(3).process.as_mut().unwrap().settings.as_mut().unwrap();
     running.insert(CLUSTER_STATE, "existing".into());
-    assert!(!bed.findings().contains("could not join again"));
+    bed.assert_lacks("could not join again");
 }
 
 #[test]

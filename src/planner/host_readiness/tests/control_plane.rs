@@ -33,8 +33,8 @@ fn an_api_server_is_named_if_it_loses_its_only_member() {
 #[test]
 fn only_the_steps_before_a_join_of_kubeadm_are_performed() {
     let mut bed = stacked(Bed::replacement(), &[LOCAL]);
-    assert_eq!(codes(&bed.review().findings), "E0575 W0574");
-    assert!(!bed.findings().contains("kubectl delete node"));
+    assert_eq!(bed.codes(), "E0575 W0574");
+    bed.assert_lacks("kubectl delete node");
 
     bed.live.members[2].health = Health::Dead;
     let review = bed.review();
@@ -50,7 +50,7 @@ fn a_kubelet_that_exits_is_refused_without_a_control_plane_too() {
     bed.host(4).awaits_kubeadm = true;
     bed.assert_finds("the kubelet exits at every start");
     bed.host(4).awaits_kubeadm = false;
-    assert!(!bed.findings().contains("kubelet"));
+    bed.assert_lacks("kubelet");
 }
 
 #[test]

@@ -1,8 +1,7 @@
 //! Disks that are full, read-only or not mounted.
 
-use super::fixture::{Bed, FILE, codes};
-use crate::model::cluster::member::Health;
-use crate::model::evidence::hosts::{DataState, FileSystem, ListedMount, MountAtBoot, Supervisor};
+use super::fixture::{Bed, FILE};
+use crate::model::evidence::hosts::{DataState, FileSystem, ListedMount, MountAtBoot};
 
 fn disk(bed: &mut Bed, host: usize, path: &str, free: u64, is_read_only: bool) {
     let found = FileSystem {
@@ -24,7 +23,7 @@ fn only_the_disks_that_a_step_writes_to_count() {
         disk(&mut bed, 3, FILE, free, is_read_only);
         disk(&mut bed, 3, "/etc/systemd/system", free, is_read_only);
         assert_eq!(bed.findings(), "");
-        bed.topology.members[2].host.env.insert("ETCD_MAX_WALS".into(), "9".into());
+        bed.ask_of_third("ETCD_MAX_WALS", "9");
         bed.assert_finds(words);
         disk(&mut bed, 3, FILE, 999, false);
         assert_eq!(bed.findings(), "");
@@ -44,7 +43,7 @@ fn a_wipe_makes_room_only_on_its_own_disk() {
 fn a_member_with_a_broken_disk_can_leave() {
     let mut bed = Bed::replacement();
     disk(&mut bed, 3, "/etc/systemd/system", 0, true);
-    assert_eq!(codes(&bed.review().findings), "W0512");
+    assert_eq!(bed.codes(), "W0512");
 }
 
 #[test]
@@ -68,25 +67,24 @@ fn a_member_joins_on_the_disk_of_the_next_boot() {
 #[test]
 fn an_unmounted_disk_is_no_reason_to_replace_its_member() {
     let mut bed = Bed::restart();
-    bed.live.members[2].health = Health::Dead;
+    bed.kill(3);
     bed.live.members[2].endpoint = None;
     let [point, file, source] = ["/data", "/etc/fstab", "/dev/sdb"].map(str::to_owned);
     let host = bed.host(3);
-    (host.data.state, host.data.owner, host.process) = (DataState::Empty, None, None);
+    (host.data.state, host.data.owner) = (DataState::Empty, None);
     let at_boot = MountAtBoot::Mounts;
     host.boot.mounts.push(ListedMount { point, file, source, is_mounted: false, at_boot });
 
     bed.assert_finds("the disk of m3 is not mounted");
     bed.assert_finds("`sudo mount /data`");
-    assert!(!bed.findings().contains("--replace"), "{}", bed.findings());
+    bed.assert_lacks("--replace");
 }
 
 #[test]
 fn a_unit_that_waits_only_for_another_disk_has_a_warning() {
     for (awaited, is_told) in [("/var/lib/etcd", true), ("/data", false), ("/data/m4", false)] {
         let mut bed = Bed::replacement();
-        let Supervisor::Unit(unit) = &mut bed.host(4).supervisor else { panic!() };
-        unit.sandbox.awaited_paths = vec![awaited.to_owned()];
+        bed.unit(4).sandbox.awaited_paths = vec![awaited.to_owned()];
         assert_eq!(bed.findings().contains("does not wait for the disk of `/data/m4`"), is_told);
     }
 }

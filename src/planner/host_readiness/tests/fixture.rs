@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::base::finding::Finding;
 use crate::base::url::{Scheme, Urls};
+use crate::model::cluster::member::Health;
 use crate::model::cluster::observation::Observation;
 use crate::model::etcd_config::{
     BindMount, SettingLocation, SettingName, SettingSyntax, StoredSetting, StoredSettings,
@@ -11,13 +12,14 @@ use crate::model::etcd_config::{
 use crate::model::evidence::given_settings::GivenSettings;
 use crate::model::evidence::hosts::{
     Certificate, DataDirectory, DataState, FileState, HostFacts, HostIdentity, HostReadiness,
-    Kubelet, ManifestState, MemberSite, MemberSites, RunningEtcd, SiteProbeResult, SupervisingUnit,
-    Supervisor, WalOwner,
+    Kubelet, ManifestState, MemberSite, MemberSites, PeerReachability, RunningEtcd,
+    SiteProbeResult, SupervisingUnit, Supervisor, WalOwner,
 };
 use crate::model::evidence::recording::Recording;
 use crate::model::topology::{DriverKind, TopologyFile};
 use crate::plan::Plan;
 use crate::plan::diff::Requests;
+use crate::planner::advice::assumed_remains;
 use crate::planner::host_readiness::preflight::{PreflightResult, review};
 use crate::planner::make::make;
 use crate::planner::request::{ChangeRequest, DriftMode, PlanRequest, PlanTask};
@@ -138,6 +140,40 @@ impl Bed {
         facts
     }
 
+    pub(crate) fn unit(&mut self, number: usize) -> &mut SupervisingUnit {
+        let Supervisor::Unit(unit) = &mut self.host(number).supervisor else { panic!() };
+        unit
+    }
+
+    pub(crate) fn pod(&mut self, number: usize) -> &mut Kubelet {
+        let Supervisor::Kubelet(pod) = &mut self.host(number).supervisor else { panic!() };
+        pod
+    }
+
+    /// The file of a host's certificate.
+    pub(crate) fn file(&mut self, number: usize) -> &mut FileState {
+        self.host(number).readiness.files.values_mut().next().unwrap()
+    }
+
+    pub(crate) fn certificate(&mut self, number: usize) -> &mut Certificate {
+        let FileState::Certificate(certificate) = self.file(number) else { panic!() };
+        certificate
+    }
+
+    pub(crate) fn put_certificate(&mut self, number: usize, path: &str, content: Certificate) {
+        self.host(number).readiness.files.insert(path.into(), FileState::Certificate(content));
+    }
+
+    /// Sets what happens when a host connects to an address.
+    pub(crate) fn reach(&mut self, number: usize, to: &str, how: PeerReachability) {
+        self.host(number).readiness.reach.insert(to.to_owned(), how);
+    }
+
+    pub(crate) fn kill(&mut self, number: usize) {
+        self.live.members[number - 1].health = Health::Dead;
+        self.host(number).process = None;
+    }
+
     pub(crate) fn stored(&mut self, number: usize) -> &mut BTreeMap<SettingName, StoredSetting> {
         &mut self.host(number).stored.as_mut().unwrap().settings
     }
@@ -150,6 +186,20 @@ impl Bed {
         {
             running.insert(key, value.to_owned());
         }
+    }
+
+    pub(crate) fn store_everywhere(&mut self, key: &str, value: &str) {
+        (1..=3).for_each(|number| self.store(number, key, value));
+    }
+
+    /// Changes a stored setting, while the process keeps the old value.
+    pub(crate) fn edit(&mut self, number: usize, key: &str, value: &str) {
+        value.clone_into(&mut self.stored(number).get_mut(key).unwrap().value);
+    }
+
+    /// Like `ask_for`, but only in the file's third entry.
+    pub(crate) fn ask_of_third(&mut self, key: &str, value: &str) {
+        self.topology.members[2].host.env.insert(key.to_owned(), value.to_owned());
     }
 
     pub(crate) fn ask_for(&mut self, key: &str, value: &str) {
@@ -175,15 +225,31 @@ impl Bed {
 
     /// The plan of a file with `policy.refresh`, for a cluster with this record.
     pub(crate) fn refreshed(&self, record: &GivenSettings) -> Plan {
-        let task =
-            PlanTask::Change(ChangeRequest { members: self.requests.clone(), ..<_>::default() });
         let mut seen = self.recording();
         seen.evidence.settings = record.clone();
-        make(
-            &self.topology,
-            &seen,
-            &PlanRequest { task, drift: DriftMode::Refresh, ..<_>::default() },
-        )
+        make(&self.topology, &seen, &PlanRequest { drift: DriftMode::Refresh, ..self.request() })
+    }
+
+    /// Like `refreshed`, for a cluster without a record.
+    pub(crate) fn planned(&self) -> Plan {
+        self.refreshed(&GivenSettings::default())
+    }
+
+    /// The plan of a file without `policy.refresh`, from what was `seen`.
+    pub(crate) fn plan_from(&self, seen: &Recording) -> Plan {
+        make(&self.topology, seen, &self.request())
+    }
+
+    fn request(&self) -> PlanRequest {
+        let change = ChangeRequest { members: self.requests.clone(), ..<_>::default() };
+        PlanRequest { task: PlanTask::Change(change), ..<_>::default() }
+    }
+
+    /// What the disks would show if no member answered.
+    pub(crate) fn recording_of_outage(&self) -> Recording {
+        let mut seen = Recording::default();
+        seen.evidence.remains = assumed_remains(&self.topology, &self.live, Some(&self.hosts), &[]);
+        seen
     }
 
     pub(crate) fn recording(&self) -> Recording {
@@ -203,6 +269,15 @@ impl Bed {
     #[track_caller]
     pub(crate) fn assert_finds(&self, words: &str) {
         assert!(self.findings().contains(words), "no `{words}` in:\n{}", self.findings());
+    }
+
+    #[track_caller]
+    pub(crate) fn assert_lacks(&self, words: &str) {
+        assert!(!self.findings().contains(words), "`{words}` in:\n{}", self.findings());
+    }
+
+    pub(crate) fn codes(&self) -> String {
+        codes(&self.review().findings)
     }
 
     /// The new lines of all files.

@@ -2,7 +2,7 @@
 
 use super::fixture::Bed;
 use crate::model::etcd_config::BindMount;
-use crate::model::evidence::hosts::{ApiServer, Certificate, FileState, Supervisor};
+use crate::model::evidence::hosts::{ApiServer, Certificate, FileState};
 
 const PKI: &str = "/etc/kubernetes/pki";
 
@@ -10,8 +10,7 @@ fn kubeadm(bed: Bed) -> Bed {
     let mut bed = bed.with_pods();
     bed.store(3, "ETCD_CERT_FILE", &format!("{PKI}/etcd/server.crt"));
     bed.store(3, "ETCD_TRUSTED_CA_FILE", &format!("{PKI}/etcd/ca.crt"));
-    let Supervisor::Kubelet(pod) = &mut bed.host(3).supervisor else { panic!() };
-    pod.mounts.push(BindMount { host: PKI.into(), container: PKI.into() });
+    bed.pod(3).mounts.push(BindMount { host: PKI.into(), container: PKI.into() });
     let client_certificate = Some(format!("{PKI}/apiserver-etcd-client.crt"));
     bed.host(3).api_server = Some(ApiServer { client_certificate, ..ApiServer::default() });
     bed
@@ -34,8 +33,7 @@ fn each_installer_is_told_what_the_plan_changes() {
     kubespray(Bed::replacement())
         .assert_finds("`etcd_member_name`: `10.0.0.1`, `10.0.0.2`, `10.0.0.4`");
     let mut pods = kubeadm(upgrade());
-    let Supervisor::Kubelet(pod) = &mut pods.host(3).supervisor else { panic!() };
-    pod.mounts.last_mut().unwrap().host = "/etc/kubernetes/ssl".into();
+    pods.pod(3).mounts.last_mut().unwrap().host = "/etc/kubernetes/ssl".into();
     pods.assert_finds("`etcd_version: 3.5.31`");
     pods.assert_finds("inventory: `etcd_snapshot_count: \"5\"`");
     kubeadm(upgrade()).assert_finds("`etcd.local.imageTag` to `3.5.31-0`");
@@ -45,7 +43,7 @@ fn each_installer_is_told_what_the_plan_changes() {
     let same_hosts =
         [Bed::restart, Bed::replacement_in_place].map(|bed| [kubeadm(bed()), kubespray(bed())]);
     for bed in same_hosts.into_iter().flatten().chain([upgrade(), upgrade().with_pods()]) {
-        assert!(!bed.findings().contains("may undo"), "{}", bed.findings());
+        bed.assert_lacks("may undo");
     }
 }
 

@@ -6,12 +6,9 @@ use super::fixture::Bed;
 use crate::base::finding::{Code, Finding};
 use crate::base::text::Text;
 use crate::model::etcd_config::SettingName;
-use crate::model::evidence::given_settings::GivenSettings;
 use crate::model::evidence::recording::Recording;
 use crate::model::evidence::secret_values;
 use crate::plan::Plan;
-use crate::planner::make::make;
-use crate::planner::request::PlanRequest;
 
 fn managed(mut bed: Bed) -> Bed {
     for host in 1..=3 {
@@ -38,7 +35,7 @@ fn warning(plan: &Plan) -> Option<Finding> {
 
 /// Parses the part of the snippet that is meant for one file.
 fn variables(bed: &Bed, file: &str) -> Value {
-    let warning = warning(&bed.refreshed(&GivenSettings::default())).unwrap();
+    let warning = warning(&bed.planned()).unwrap();
     let lines: Vec<_> = warning.details.iter().filter_map(Text::as_verbatim).collect();
     let start = lines.iter().position(|line| line.ends_with(file)).unwrap();
     let part = lines[start + 1..].split(|line| line.starts_with('#')).next().unwrap();
@@ -99,7 +96,7 @@ fn a_new_host_shares_the_group_variables() {
     );
     bed.assert_finds("only after the apply");
 
-    let plan = bed.with_hook().refreshed(&<_>::default());
+    let plan = bed.with_hook().planned();
     let warning = plan.findings.iter().find(|finding| finding.code == "W0582").unwrap();
     assert!(warning.to_string().contains("before the apply, give the `etcd` group"), "{warning}");
 }
@@ -116,9 +113,9 @@ fn an_inherited_certificate_does_not_name_the_host() {
 #[test]
 fn a_plan_without_the_hosts_warns_from_the_record() {
     let warning_for = |bed: Bed, is_recorded| {
-        let mut recording = Recording::from(bed.live);
+        let mut recording = Recording::from(bed.live.clone());
         recording.evidence.is_managed_by_kubespray = is_recorded;
-        warning(&make(&bed.topology, &recording, &PlanRequest::default()))
+        warning(&bed.plan_from(&recording))
     };
 
     assert_eq!(warning_for(Bed::replacement(), false), None);

@@ -49,7 +49,7 @@ fn a_member_that_has_run_gets_no_wildcard() {
     bed.stored(3).remove(&SettingName::named("ETCD_LISTEN_PEER_URLS"));
     bed.assert_finds("E0351: m3 may begin to listen on all addresses");
     bed.topology.members[2].host.listen_peer_urls = Urls::observed(&["https://10.0.0.3:2380"]);
-    assert!(!bed.findings().contains("E0351"));
+    bed.assert_lacks("E0351");
 }
 
 #[test]
@@ -97,7 +97,7 @@ fn a_url_that_loses_its_listener_has_a_warning() {
     let mut bed = Bed::restart();
     // A proxy serves the URL.
     bed.store(3, "ETCD_LISTEN_CLIENT_URLS", "https://127.0.0.1:2379");
-    assert!(!bed.findings().contains("W0522"), "{}", bed.findings());
+    bed.assert_lacks("W0522");
 
     bed.topology.members[2].host.listen_client_urls = Urls::observed(&["https://127.0.0.1:2479"]);
     bed.assert_finds("W0522: m3 will not listen at its client URL");
@@ -140,10 +140,7 @@ fn address_in_a_listener_is_the_hosts_own_for_its_name() {
         let mut bed = with_name(Bed::replacement(), 4, addresses);
         "host.example".clone_into(&mut bed.topology.members[2].host.address);
         "host.example".clone_into(&mut bed.hosts.0[3].host);
-        bed.topology.members[2]
-            .host
-            .env
-            .insert("ETCD_LISTEN_METRICS_URLS".into(), "http://${address}:2381".into());
+        bed.ask_of_third("ETCD_LISTEN_METRICS_URLS", "http://${address}:2381");
         let written = listeners(&bed);
         assert!(
             written.contains(&format!("ETCD_LISTEN_METRICS_URLS=http://{expected}:2381")),

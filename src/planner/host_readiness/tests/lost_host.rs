@@ -2,15 +2,13 @@
 
 use super::fixture::{Bed, codes};
 use crate::model::cluster::member::{Health, Name};
-use crate::model::evidence::given_settings::GivenSettings;
-use crate::model::evidence::hosts::{DataState, Kubelet, ManifestState, Supervisor};
-use crate::model::evidence::recording::Recording;
+use crate::model::evidence::hosts::{DataState, ManifestState, Supervisor};
 use crate::model::evidence::v2::StoredState;
-use crate::planner::advice::{assumed_remains, make_with_advice};
+use crate::planner::advice::make_with_advice;
 use crate::planner::request::{PlanRequest, PlanTask};
 
 impl Bed {
-    fn take_down(&mut self, number: usize) {
+    pub(super) fn take_down(&mut self, number: usize) {
         let member = &mut self.live.members[number - 1];
         (member.health, member.endpoint, member.connected) = (Health::Dead, None, false);
         self.host(number).process = None;
@@ -39,8 +37,7 @@ impl Bed {
     fn recovery(&mut self, lost: &[&str]) -> String {
         (1..=3).for_each(|number| self.take_down(number));
         self.live.leader = None;
-        let mut seen = Recording::default();
-        seen.evidence.remains = assumed_remains(&self.topology, &self.live, Some(&self.hosts), &[]);
+        let mut seen = self.recording_of_outage();
         seen.evidence.remains.survey.lost = lost.iter().copied().map(Name::from).collect();
         seen.evidence.hosts = Some(self.hosts.clone());
         let request =
@@ -67,7 +64,7 @@ fn a_start_without_data_has_one_refusal_whatever_else_the_host_lacks() {
         let told = bed.findings();
         let steps = ["has lost its data", "check that its disk is mounted", "`--replace m3`"];
         assert!(steps.map(|words| told.find(words).expect(&told)).is_sorted(), "{told}");
-        assert_eq!(codes(&bed.review().findings), "E0512", "{told}");
+        assert_eq!(bed.codes(), "E0512", "{told}");
         assert!(!told.contains("host.dataDir"), "{told}");
     }
 }
@@ -94,7 +91,7 @@ fn a_log_of_an_unknown_etcd_is_no_reason_to_replace_its_member() {
         bed.live.members[number - 1].version = "3.99.0".parse().ok();
     }
     bed.assert_finds("it may be intact: this release of etcdplan does not know etcd 3.99");
-    assert!(!bed.findings().contains("--replace"), "{}", bed.findings());
+    bed.assert_lacks("--replace");
 }
 
 #[test]
@@ -104,12 +101,11 @@ fn data_of_an_unknown_etcd_is_recovered_only_from_a_copy() {
     bed.delete_data(2);
     bed.delete_data(3);
     bed.live.leader = None;
-    let mut remains = assumed_remains(&bed.topology, &bed.live, Some(&bed.hosts), &[]);
+    let mut recording = bed.recording_of_outage();
+    let remains = &mut recording.evidence.remains;
     remains.survey.lost = ["m2", "m3"].map(Name::from).into();
     let database = StoredState { cluster_version: "3.99.0".parse().ok(), ..StoredState::default() };
     remains.databases.insert("m1".into(), database);
-    let mut recording = Recording::default();
-    recording.evidence.remains = remains;
 
     let plan = |in_place| {
         let request =
@@ -146,7 +142,7 @@ fn one_recovery_is_advised_without_all_lost_members() {
 fn a_plan_that_has_read_the_hosts_advises_no_start_without_data() {
     let mut bed = Bed::new("m1 m2 m3");
     bed.reinstall(3);
-    let plan = bed.refreshed(&GivenSettings::default());
+    let plan = bed.planned();
     let told: String = plan.findings.iter().map(|it| it.to_string() + "\n").collect();
     let steps = ["check that its disk is mounted", "`--replace m3`"];
     assert!(steps.map(|words| told.find(words).expect(&told)).is_sorted(), "{told}");
@@ -158,8 +154,8 @@ fn a_wipe_does_not_ask_for_the_path_of_data_that_is_gone() {
     let mut bed = Bed::replacement();
     bed.topology.policy.wipe_removed = true;
     bed.reinstall(3);
-    assert!(bed.refreshed(&GivenSettings::default()).applyable);
-    assert_eq!(codes(&bed.review().findings), "W0514");
+    assert!(bed.planned().applyable);
+    assert_eq!(bed.codes(), "W0514");
 
     // A unit whose settings are unknown may have the data anywhere.
     bed.host(3).supervisor = bed.host(1).supervisor.clone();
@@ -172,11 +168,11 @@ fn a_dead_member_without_data_is_warned_of_if_a_step_keeps_it_down() {
     bed.delete_data(3);
     bed.host(3).unknown_starter_hint = Some("/etc/cron.d/etcd may start etcd".to_owned());
     // The plan has no step on its host, and the run ends by saying so.
-    assert!(!bed.findings().contains("W0512"), "{}", bed.findings());
+    bed.assert_lacks("W0512");
 
     bed.topology.policy.wipe_removed = true;
     bed.assert_finds("W0512");
-    assert!(!bed.findings().contains("touch"), "{}", bed.findings());
+    bed.assert_lacks("touch");
 }
 
 #[test]
@@ -197,10 +193,7 @@ fn no_hint_asks_for_a_path_or_a_unit_that_the_file_has() {
 fn a_recovery_names_each_repair_and_then_one_way_out() {
     let mut bed = Bed::new("m1 m2 m3").with_pods();
     for number in [2, 3] {
-        let Supervisor::Kubelet(Kubelet { state, .. }) = &mut bed.host(number).supervisor else {
-            panic!()
-        };
-        *state = ManifestState::Absent;
+        bed.pod(number).state = ManifestState::Absent;
         bed.stored(number).clear();
     }
     insta::assert_snapshot!(bed.recovery(&[]), @r"

@@ -4,8 +4,6 @@ use super::fixture::Bed;
 use crate::model::cluster::member::Health;
 use crate::model::evidence::hosts::DataState;
 use crate::model::record::intent::Restarted;
-use crate::planner::make::make;
-use crate::planner::request::{ChangeRequest, PlanRequest, PlanTask};
 
 /// m3 moves to the fourth host.
 pub(super) fn bed() -> Bed {
@@ -65,7 +63,7 @@ fn a_dead_member_moves_if_its_data_was_seen_and_the_others_have_a_quorum() {
             bed.live.members[number - 1].health = Health::Dead;
         }
         bed.host(3).data.state = state;
-        let plan = make(&bed.topology, &bed.recording(), &PlanRequest::default());
+        let plan = bed.plan_from(&bed.recording());
         let is_refused = plan.findings.iter().any(|finding| finding.code == "E0212");
         assert_eq!(plan.steps.is_empty(), is_refused);
         is_refused
@@ -79,18 +77,15 @@ fn a_dead_member_moves_if_its_data_was_seen_and_the_others_have_a_quorum() {
 fn a_reverted_file_leads_to_the_end_of_a_half_done_move() {
     let intent = bed().plan().intent(Restarted::default());
     let told = |mut bed: Bed, data: Option<DataState>| {
-        let member = &mut bed.live.members[2];
-        (member.health, member.endpoint, member.connected) = (Health::Dead, None, false);
+        bed.take_down(3);
         let host = bed.host(3);
-        (host.process, host.data.state) = (None, data.unwrap_or(DataState::Empty));
+        host.data.state = data.unwrap_or(DataState::Empty);
         host.data.owner.take_if(|_| data != Some(DataState::Whole));
 
         let mut recording = bed.recording();
         recording.evidence.intent = Some(intent.clone());
         recording.evidence.hosts.take_if(|_| data.is_none());
-        let asked = ChangeRequest { members: bed.requests.clone(), ..ChangeRequest::default() };
-        let request = PlanRequest { task: PlanTask::Change(asked), ..PlanRequest::default() };
-        let plan = make(&bed.topology, &recording, &request);
+        let plan = bed.plan_from(&recording);
         plan.findings.iter().map(|it| it.to_string() + "\n").collect::<String>()
     };
 

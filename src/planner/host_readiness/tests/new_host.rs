@@ -1,19 +1,16 @@
 //! What a new host lacks is one refusal, or work for the `prepare` hook. Everything else is refused either way.
 
-use super::fixture::{Bed, FILE, codes};
+use super::fixture::{Bed, FILE};
 use crate::base::finding::{Code, Severity};
 use crate::base::version::Version;
 use crate::model::cluster::member::{ClusterId, Name};
 use crate::model::etcd_config::SettingName;
-use crate::model::evidence::given_settings::GivenSettings;
 use crate::model::evidence::hosts::{
     Certificate, DataState, FileState, GeneratedFile, ListeningSocket, PeerReachability,
     Supervisor, WalOwner,
 };
 use crate::plan::Plan;
-use crate::planner::make::make;
 use crate::planner::progress::stale::prepare_hook::check_authorities;
-use crate::planner::request::PlanRequest;
 
 const CERTIFICATE: &str = "/pki/node4.pem";
 
@@ -25,10 +22,6 @@ impl Bed {
         (host.supervisor, host.stored, host.readiness.version) = (Supervisor::Unknown, None, None);
         host.readiness.files.insert(CERTIFICATE.into(), FileState::Missing);
         bed
-    }
-
-    fn made(&self) -> Plan {
-        self.refreshed(&GivenSettings::default())
     }
 }
 
@@ -65,13 +58,13 @@ fn the_hook_is_for_a_host_that_lacks_etcd_its_user_its_unit_or_a_certificate() {
     for (case, lack) in lacks.into_iter().enumerate() {
         let mut bed = Bed::replacement();
         lack(&mut bed);
-        let plan = bed.with_hook().made();
+        let plan = bed.with_hook().planned();
         assert!(plan.applyable, "{case}: {:?}", plan.findings);
         assert_eq!(unprepared(&plan), [&Name::from("m4")], "{case}");
         assert_eq!(plan.settings(), Some(&[][..]), "{case}");
     }
 
-    let ready = Bed::replacement().with_hook().made();
+    let ready = Bed::replacement().with_hook().planned();
     assert!(unprepared(&ready).is_empty() && !ready.settings().unwrap().is_empty());
 }
 
@@ -85,13 +78,7 @@ fn the_hook_excuses_nothing_else() {
         },
         |bed| bed.host(4).readiness.free_kib = Some(0),
         |bed| bed.host(4).forced_in = Some(FILE.to_owned()),
-        |bed| {
-            _ = bed
-                .host(4)
-                .readiness
-                .reach
-                .insert("10.0.0.1:2380".into(), PeerReachability::Refused);
-        },
+        |bed| bed.reach(4, "10.0.0.1:2380", PeerReachability::Refused),
         |bed| {
             let (address, program) = ("*".into(), "nginx".into());
             let listener = ListeningSocket { address, port: 2379, program, pid: Some(9) };
@@ -102,7 +89,7 @@ fn the_hook_excuses_nothing_else() {
     for (case, fault) in faults.into_iter().enumerate() {
         let mut bed = Bed::bare().with_hook();
         fault(&mut bed);
-        let plan = bed.made();
+        let plan = bed.planned();
         let refusals = plan.findings.iter().filter(|it| it.severity > Severity::Warning);
         assert_eq!(refusals.count(), 1, "{case}: {:?}", plan.findings);
     }
@@ -111,9 +98,8 @@ fn the_hook_excuses_nothing_else() {
 #[test]
 fn the_change_id_does_not_depend_on_the_hosts() {
     let (bare, ready) = (Bed::bare().with_hook(), Bed::replacement().with_hook());
-    let request = PlanRequest::default();
     let ids = [bare.recording(), ready.recording(), bare.live.clone().into()]
-        .map(|seen| make(&bare.topology, &seen, &request).change_id().unwrap().to_owned());
+        .map(|seen| bare.plan_from(&seen).change_id().unwrap().to_owned());
     assert!(ids.iter().all(|id| *id == ids[0]), "{ids:?}");
 }
 
@@ -122,7 +108,7 @@ fn the_hook_gets_inherited_settings_and_no_secret() {
     let mut bed = Bed::bare().with_hook();
     bed.ask_for("ETCD_DISCOVERY_PASSWORD", "hunter2");
     bed.store(3, "ETCD_TRACING_TOKEN", "(secret)");
-    let plan = bed.made();
+    let plan = bed.planned();
     let start = plan.starts_to_prepare().next().unwrap();
     let call = plan.prepare_call(start, &bed.live, Some(&bed.hosts)).unwrap();
 
@@ -144,10 +130,7 @@ fn a_new_ca_under_a_running_member_stops_the_run() {
         for number in [1, 4] {
             bed.store(number, "ETCD_PEER_TRUSTED_CA_FILE", "/pki/ca.pem");
             let ca = Certificate { der: der.to_owned(), ..Certificate::default() };
-            bed.host(number)
-                .readiness
-                .files
-                .insert("/pki/ca.pem".into(), FileState::Certificate(ca));
+            bed.put_certificate(number, "/pki/ca.pem", ca);
         }
         bed
     };
@@ -164,7 +147,7 @@ fn only_an_edit_of_a_generated_file_is_warned_of() {
     bed.host(3).generated_files.push(file);
     assert_eq!(bed.findings(), "");
 
-    bed.topology.members[2].host.env.insert("ETCD_SNAPSHOT_COUNT".into(), "20000".into());
-    assert_eq!(codes(&bed.review().findings), "W0584");
+    bed.ask_of_third("ETCD_SNAPSHOT_COUNT", "20000");
+    assert_eq!(bed.codes(), "W0584");
     bed.assert_finds("the next run of Ansible may undo the edit of `/etc/etcd.env`");
 }

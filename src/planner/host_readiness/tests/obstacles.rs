@@ -7,13 +7,12 @@ use crate::base::url::Urls;
 use crate::model::cluster::member::{ClusterId, Health};
 use crate::model::etcd_config::{HostConfigError, SettingName};
 use crate::model::evidence::hosts::{
-    Certificate, CheckedKeyPair, DataState, EtcdStarter, FileAccess, FileState, HostFacts,
-    ListeningSocket, PeerReachability, RejectedSettings, SelinuxDenial, SupervisingUnit,
-    Supervisor, WalOwner,
+    CheckedKeyPair, DataState, EtcdStarter, FileAccess, FileState, ListeningSocket,
+    PeerReachability, RejectedSettings, SelinuxDenial, Supervisor, WalOwner,
 };
 use crate::model::topology::SettingsPolicy;
 use crate::planner::draft::as_checked;
-use crate::planner::host_readiness::tests::fixture::{Bed, FILE, codes};
+use crate::planner::host_readiness::tests::fixture::{Bed, FILE};
 use crate::planner::make::make;
 use crate::planner::request::{PlanRequest, PlanTask};
 
@@ -22,8 +21,8 @@ type Fault = fn(&mut Bed, usize);
 
 const OF_ANY_START: [Fault; 24] = [
     |bed, at| bed.host(at).supervisor = Supervisor::Unknown,
-    |bed, at| unit(bed.host(at)).is_masked = true,
-    |bed, at| unit(bed.host(at)).lacks_program = true,
+    |bed, at| bed.unit(at).is_masked = true,
+    |bed, at| bed.unit(at).lacks_program = true,
     |bed, at| bed.host(at).supervisor_runs_other_data = true,
     |bed, at| bed.host(at).readiness.lacks_account = true,
     |bed, at| bed.host(at).other_starters.push(EtcdStarter::Unit("store.service".to_owned())),
@@ -54,8 +53,8 @@ const OF_ANY_START: [Fault; 24] = [
         bed.host(at).readiness.rejection =
             Some("invalid value \"8G\" for flag -quota-backend-bytes".into());
     },
-    |bed, at| *file(bed.host(at)) = FileState::Missing,
-    |bed, at| certificate(bed.host(at)).expires = 99,
+    |bed, at| *bed.file(at) = FileState::Missing,
+    |bed, at| bed.certificate(at).expires = 99,
     |bed, at| {
         bed.host(at).readiness.listeners.push(ListeningSocket {
             address: "*".into(),
@@ -64,32 +63,28 @@ const OF_ANY_START: [Fault; 24] = [
             pid: Some(9),
         });
     },
-    |bed, at| {
-        drop(
-            bed.host(at).readiness.reach.insert("10.0.0.1:2380".into(), PeerReachability::Refused),
-        );
-    },
+    |bed, at| bed.reach(at, "10.0.0.1:2380", PeerReachability::Refused),
     |bed, at| {
         let failed = PeerReachability::Failed("timed out".into());
-        bed.host(1).readiness.reach.insert(format!("10.0.0.{at}:2380"), failed);
+        bed.reach(1, &format!("10.0.0.{at}:2380"), failed);
     },
 ];
 
 const OF_A_RESTART: [Fault; 8] = [
     |bed, at| bed.host(at).process.as_mut().unwrap().is_supervised = false,
     |bed, at| bed.host(at).readiness.version = "3.6.4".parse().ok(),
-    |bed, at| *file(bed.host(at)) = FileState::Unreadable,
-    |bed, at| *file(bed.host(at)) = FileState::Empty,
-    |bed, at| *file(bed.host(at)) = FileState::Readable,
-    |bed, at| certificate(bed.host(at)).names = vec!["10.0.0.9".to_owned()],
+    |bed, at| *bed.file(at) = FileState::Unreadable,
+    |bed, at| *bed.file(at) = FileState::Empty,
+    |bed, at| *bed.file(at) = FileState::Readable,
+    |bed, at| bed.certificate(at).names = vec!["10.0.0.9".to_owned()],
     |bed, at| drop(bed.stored(at).remove("ETCD_PEER_CERT_FILE")),
     |bed, at| bed.store(at, "ETCD_LISTEN_METRICS_URLS", "http://10.0.0.9:2381"),
 ];
 
 const OF_A_POD: [Fault; 4] = [
-    |bed, at| pod(bed.host(at)).runs = false,
-    |bed, at| pod(bed.host(at)).copies.push("/pods/etcd.yaml.old".to_owned()),
-    |bed, at| pod(bed.host(at)).mounts.retain(|mount| mount.host != "/data"),
+    |bed, at| bed.pod(at).runs = false,
+    |bed, at| bed.pod(at).copies.push("/pods/etcd.yaml.old".to_owned()),
+    |bed, at| bed.pod(at).mounts.retain(|mount| mount.host != "/data"),
     |bed, at| bed.host(at).readiness.images = Some(Vec::new()),
 ];
 
@@ -189,7 +184,7 @@ fn no_confirmation_is_advised_in_a_directory_that_is_gone() {
     let host = bed.host(3);
     (host.data.state, host.data.owner) = (DataState::Empty, None);
     bed.assert_finds("disable whatever starts its etcd");
-    assert!(!bed.findings().contains("touch"), "{}", bed.findings());
+    bed.assert_lacks("touch");
 }
 
 #[test]
@@ -250,7 +245,7 @@ fn a_host_that_is_off_blocks_only_what_needs_it() {
 fn a_wrapper_is_started_where_its_owner_makes_the_settings() {
     let mut bed = Bed::restart();
     bed.topology.host.settings = SettingsPolicy::Check;
-    bed.topology.members[2].host.env.insert("GOGC".into(), "50".into());
+    bed.ask_of_third("GOGC", "50");
     (bed.host(3).stored, bed.host(3).not_understood) = (None, Some(why("it runs `docker run`")));
     insta::assert_snapshot!(bed.findings(), @"
     W0514: the settings of m3 on `10.0.0.3` were not checked
@@ -262,25 +257,19 @@ fn a_wrapper_is_started_where_its_owner_makes_the_settings() {
 #[test]
 fn data_does_not_land_in_the_root_directory() {
     let mut bed = Bed::replacement();
-    (1..=3).for_each(|number| bed.store(number, "ETCD_DATA_DIR", ""));
+    bed.store_everywhere("ETCD_DATA_DIR", "");
     bed.assert_finds("etcd would use `/m4.etcd`");
     bed.topology.members[2].host.data_dir = Some("/data/m4".to_owned());
     // The next start of the members that stay would lose their data too.
-    assert_eq!(codes(&bed.review().findings), "W0520 W0520");
+    assert_eq!(bed.codes(), "W0520 W0520");
 }
 
 #[test]
 fn a_member_that_is_cut_off_does_not_block_its_replacement() {
     let mut bed = Bed::replacement();
     bed.live.members[2].health = Health::Isolated;
-    bed.host(3)
-        .readiness
-        .reach
-        .insert("10.0.0.4:2380".into(), PeerReachability::Failed("timed out".into()));
-    bed.host(4)
-        .readiness
-        .reach
-        .insert("10.0.0.3:2380".into(), PeerReachability::Failed("timed out".into()));
+    bed.reach(3, "10.0.0.4:2380", PeerReachability::Failed("timed out".into()));
+    bed.reach(4, "10.0.0.3:2380", PeerReachability::Failed("timed out".into()));
     assert_eq!(bed.findings(), "");
 }
 
@@ -294,7 +283,7 @@ fn data_that_no_wipe_would_touch_is_refused_before_its_member_is_removed() {
 #[test]
 fn a_member_that_no_step_starts_is_checked_too() {
     let mut bed = Bed::restart();
-    *file(bed.host(1)) = FileState::Missing;
+    *bed.file(1) = FileState::Missing;
     assert!(bed.findings().starts_with("W0520: `10.0.0.1`: `/pki/node1.pem` is missing"));
     let mut bed = Bed::restart();
     (bed.host(1).data.state, bed.host(1).data.owner) = (DataState::Empty, None);
@@ -315,7 +304,7 @@ fn the_last_disk_of_the_original_cluster_is_not_given_up() {
 #[test]
 fn a_pod_keeps_listening_where_its_probes_ask() {
     let mut bed = Bed::restart().with_pods();
-    pod(bed.host(3)).probes = Urls::observed(&["http://127.0.0.1:2381"]);
+    bed.pod(3).probes = Urls::observed(&["http://127.0.0.1:2381"]);
     for (urls, is_refused) in [
         ("http://${address}:2381", true),
         ("http://127.0.0.1:2382", true),
@@ -337,7 +326,7 @@ fn a_pod_gets_no_certificate_from_outside_its_volumes() {
         bed.findings()
     );
     bed.ask_for("ETCD_CERT_FILE", "/pki/node3.pem");
-    assert!(!bed.findings().contains("E0512"));
+    bed.assert_lacks("E0512");
 }
 
 #[test]
@@ -346,7 +335,7 @@ fn the_election_timeout_fits_the_heartbeat() {
     bed.store(3, "ETCD_ELECTION_TIMEOUT", "1000");
     for (timeout, is_refused) in [("499", true), ("500", false), ("50000", false), ("50001", true)]
     {
-        bed.stored(3).get_mut("ETCD_ELECTION_TIMEOUT").unwrap().value = timeout.to_owned();
+        bed.edit(3, "ETCD_ELECTION_TIMEOUT", timeout);
         assert_eq!(bed.findings().contains("E0512"), is_refused, "{timeout}");
     }
 
@@ -354,7 +343,7 @@ fn the_election_timeout_fits_the_heartbeat() {
     bed.ask_for("ETCD_HEARTBEAT_INTERVAL", "500");
     bed.assert_finds("an election timeout of 1000 ms with a heartbeat of 500 ms");
     bed.store(3, "ETCD_ELECTION_TIMEOUT", "5000");
-    assert!(!bed.findings().contains("E0512"), "{}", bed.findings());
+    bed.assert_lacks("E0512");
 }
 
 #[test]
@@ -374,23 +363,4 @@ fn the_verdict_of_etcd_counts_only_for_the_settings_that_it_was_asked_about() {
 
 fn why(why: &str) -> HostConfigError {
     HostConfigError { file: FILE.to_owned(), why: why.to_owned() }
-}
-
-fn unit(facts: &mut HostFacts) -> &mut SupervisingUnit {
-    let Supervisor::Unit(unit) = &mut facts.supervisor else { panic!() };
-    unit
-}
-
-fn pod(facts: &mut HostFacts) -> &mut crate::model::evidence::hosts::Kubelet {
-    let Supervisor::Kubelet(pod) = &mut facts.supervisor else { panic!() };
-    pod
-}
-
-fn file(facts: &mut HostFacts) -> &mut FileState {
-    facts.readiness.files.values_mut().next().unwrap()
-}
-
-fn certificate(facts: &mut HostFacts) -> &mut Certificate {
-    let FileState::Certificate(certificate) = file(facts) else { panic!() };
-    certificate
 }

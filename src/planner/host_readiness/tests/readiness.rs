@@ -1,15 +1,9 @@
 //! What a host must have before etcd starts there: its version, room, a way to its peers, and a fitting certificate.
 
-use super::fixture::{Bed, codes};
+use super::fixture::Bed;
 use crate::base::url::Urls;
 use crate::model::cluster::member::Health;
-use crate::model::evidence::hosts::{Certificate, FileState, PeerReachability};
-
-fn certificate(bed: &mut Bed, number: usize) -> &mut Certificate {
-    let file = bed.host(number).readiness.files.values_mut().next();
-    let Some(FileState::Certificate(certificate)) = file else { panic!() };
-    certificate
-}
+use crate::model::evidence::hosts::PeerReachability;
 
 #[test]
 fn what_would_keep_a_new_member_from_joining_is_refused() {
@@ -22,47 +16,42 @@ fn what_would_keep_a_new_member_from_joining_is_refused() {
         (|bed| bed.host(4).readiness.free_kib = Some(100_000), "MiB are free"),
         (
             |bed| {
-                let reach = &mut bed.host(4).readiness.reach;
-                reach.insert(
-                    "10.0.0.1:2380".to_owned(),
-                    PeerReachability::Failed("timed out".into()),
-                );
-                let reach = &mut bed.host(2).readiness.reach;
-                reach.insert("10.0.0.1:2380".to_owned(), PeerReachability::Connected);
+                bed.reach(4, "10.0.0.1:2380", PeerReachability::Failed("timed out".into()));
+                bed.reach(2, "10.0.0.1:2380", PeerReachability::Connected);
             },
             "members cannot reach each other at `10.0.0.1:2380`: timed out",
         ),
-        (|bed| certificate(bed, 4).expires = 50, "`/pki/node4.pem` has expired"),
+        (|bed| bed.certificate(4).expires = 50, "`/pki/node4.pem` has expired"),
         (
-            |bed| certificate(bed, 4).names = vec!["10.0.0.3".to_owned()],
+            |bed| bed.certificate(4).names = vec!["10.0.0.3".to_owned()],
             "`/pki/node4.pem` is not for `10.0.0.4`",
         ),
         (
-            |bed| certificate(bed, 4).is_for_clients = false,
+            |bed| bed.certificate(4).is_for_clients = false,
             "its peers would reject the certificate `/pki/node4.pem`",
         ),
     ];
 
-    assert!(!codes(&Bed::replacement().review().findings).contains("E0512"));
+    assert!(!Bed::replacement().codes().contains("E0512"));
     for (defect, words) in defects {
         let mut bed = Bed::replacement();
         defect(&mut bed);
         bed.assert_finds(words);
-        assert!(codes(&bed.review().findings).contains("E0512"), "{}", bed.findings());
+        assert!(bed.codes().contains("E0512"), "{}", bed.findings());
     }
 }
 
 #[test]
 fn one_peer_that_refuses_connections_keeps_no_member_down() {
     let mut bed = Bed::restart();
-    bed.host(3).readiness.reach.insert("10.0.0.1:2380".to_owned(), PeerReachability::Refused);
+    bed.reach(3, "10.0.0.1:2380", PeerReachability::Refused);
     bed.assert_finds("members cannot reach each other at `10.0.0.1:2380`: refused");
 
     bed.live.members[2].health = Health::Dead;
-    bed.host(3).readiness.reach.insert("10.0.0.2:2380".to_owned(), PeerReachability::Connected);
-    assert!(!codes(&bed.review().findings).contains("E0512"), "{}", bed.findings());
+    bed.reach(3, "10.0.0.2:2380", PeerReachability::Connected);
+    assert!(!bed.codes().contains("E0512"), "{}", bed.findings());
 
-    bed.host(3).readiness.reach.insert("10.0.0.2:2380".to_owned(), PeerReachability::Refused);
+    bed.reach(3, "10.0.0.2:2380", PeerReachability::Refused);
     bed.assert_finds("check the firewalls");
 }
 
@@ -70,12 +59,12 @@ fn one_peer_that_refuses_connections_keeps_no_member_down() {
 #[test]
 fn a_renumbered_member_needs_another_certificate() {
     let mut bed = Bed::restart();
-    certificate(&mut bed, 3).names = vec!["10.0.0.13".to_owned()];
+    bed.certificate(3).names = vec!["10.0.0.13".to_owned()];
     bed.assert_finds("is not for `10.0.0.3`");
 
     let mut bed = Bed::restart();
     bed.topology.members[2].peer_urls = Urls::observed(&["https://10.0.0.3:2390"]);
-    assert!(!bed.findings().contains("is not for"), "{}", bed.findings());
+    bed.assert_lacks("is not for");
 }
 
 #[test]

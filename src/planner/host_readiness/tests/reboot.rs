@@ -3,7 +3,6 @@
 use serde_json::json;
 
 use super::fixture::{Bed, codes};
-use crate::model::etcd_config::SettingName;
 use crate::model::evidence::hosts::PeerReachability;
 use crate::model::record::reboots::{HostRebootState, Reboots};
 use crate::plan::requirements::RebootMethod;
@@ -23,10 +22,6 @@ fn of_unit(change: impl FnOnce(&mut Bed)) -> String {
     of_reboot(Bed::restart(), change)
 }
 
-fn edit(bed: &mut Bed, key: &SettingName, value: &str) {
-    bed.stored(3).get_mut(key).unwrap().value = value.to_owned();
-}
-
 #[test]
 fn a_member_must_come_back_as_it_is() {
     assert_eq!(of_unit(|_| {}), "");
@@ -35,10 +30,8 @@ fn a_member_must_come_back_as_it_is() {
     assert_eq!(of_unit(|bed| bed.host(3).boot.unlisted_mount = Some("/data".into())), "W0563");
     assert_eq!(of_unit(|bed| bed.host(3).forced_in = Some("/etc/etcd".into())), "E0515");
     assert_eq!(of_unit(|bed| bed.host(3).readiness.version = "3.5.31".parse().ok()), "E0512");
-    assert_eq!(of_unit(|bed| edit(bed, &SettingName::NAME, "default")), "E0563 W0515");
-    let elsewhere = |bed: &mut Bed| {
-        edit(bed, &SettingName::named("ETCD_LISTEN_PEER_URLS"), "https://10.0.0.3:1");
-    };
+    assert_eq!(of_unit(|bed| bed.edit(3, "ETCD_NAME", "default")), "E0563 W0515");
+    let elsewhere = |bed: &mut Bed| bed.edit(3, "ETCD_LISTEN_PEER_URLS", "https://10.0.0.3:1");
     assert_eq!(of_unit(elsewhere), "E0563 W0516");
     let in_config_file = |bed: &mut Bed| {
         bed.host(3).process.as_mut().unwrap().settings = None;
@@ -60,7 +53,7 @@ fn a_member_must_come_back_as_it_is() {
 #[test]
 fn a_pod_must_keep_its_version() {
     assert_eq!(of_reboot(Bed::restart().with_pods(), |_| {}), "");
-    let newer = |bed: &mut Bed| edit(bed, &SettingName::IMAGE, "registry/etcd:3.6.16-0");
+    let newer = |bed: &mut Bed| bed.edit(3, "image", "registry/etcd:3.6.16-0");
     assert!(of_reboot(Bed::restart().with_pods(), newer).starts_with("E0563"));
 }
 
@@ -108,7 +101,7 @@ fn several_hosts_with_another_etcd_need_a_hook_that_waits() {
 #[test]
 fn a_peer_may_be_down_only_while_its_reboot_lasts() {
     let mut bed = Bed::restart();
-    bed.host(3).readiness.reach.insert("10.0.0.2:2380".into(), PeerReachability::Refused);
+    bed.reach(3, "10.0.0.2:2380", PeerReachability::Refused);
     let mut plan = bed.plan();
     plan.requires.reboot = Some(RebootMethod::default());
     let of_peer = |state| {

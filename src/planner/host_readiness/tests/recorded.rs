@@ -31,7 +31,7 @@ fn the_recording_of_the_same_file_stays_as_it_is() {
 #[test]
 fn a_new_host_is_left_to_apply_and_has_the_id_of_a_live_plan() {
     let (before, mut after) = (Bed::new("m1 m2 m3"), Bed::replacement());
-    let live = make(&after.topology, &record(&after), &PlanRequest::default());
+    let live = after.plan_from(&record(&after));
     let recorded = plan(&after.topology, record(&before));
     assert_eq!(recorded.deferred_checks(), ["the host `10.0.0.4`"]);
     assert!(live.change_id().is_some() && recorded.change_id() == live.change_id());

@@ -2,13 +2,14 @@
 
 use super::fixture::Bed;
 use crate::model::cluster::member::Health;
-use crate::model::evidence::hosts::{ApiServer, EtcdTool, EtcdTools, ManifestState, Supervisor};
-use crate::model::evidence::recording::Recording;
+use crate::model::evidence::hosts::{
+    ApiServer, EtcdTool, EtcdTools, Kubelet, ManifestState, Supervisor,
+};
 use crate::model::evidence::remains::RecoveryEvidence;
 use crate::plan::Plan;
-use crate::planner::advice::assumed_remains;
+use crate::planner::host_readiness::preflight::review;
 use crate::planner::make::make;
-use crate::planner::request::{ChangeRequest, PlanRequest, PlanTask};
+use crate::planner::request::{PlanRequest, PlanTask};
 
 /// All members are down.
 fn outage() -> Bed {
@@ -22,15 +23,14 @@ fn outage() -> Bed {
 }
 
 fn recover(bed: &Bed, in_place: bool, edit: impl FnOnce(&mut RecoveryEvidence)) -> Plan {
-    let mut remains = assumed_remains(&bed.topology, &bed.live, Some(&bed.hosts), &[]);
+    let mut recording = bed.recording_of_outage();
+    let remains = &mut recording.evidence.remains;
     for lost in ["m2", "m3"] {
         remains.survey.disks.remove(lost);
         remains.survey.lost.insert(lost.into());
     }
-    edit(&mut remains);
+    edit(remains);
 
-    let mut recording = Recording::default();
-    recording.evidence.remains = remains;
     let request = PlanRequest { task: PlanTask::Recover { in_place }, ..PlanRequest::default() };
     let plan = make(&bed.topology, &recording, &request);
     assert!(plan.applyable, "{:?}", plan.findings);
@@ -38,11 +38,7 @@ fn recover(bed: &Bed, in_place: bool, edit: impl FnOnce(&mut RecoveryEvidence)) 
 }
 
 fn refuses_restore(bed: &Bed, in_place: bool) -> bool {
-    let review = crate::planner::host_readiness::preflight::review(
-        &recover(bed, in_place, |_| {}),
-        &bed.hosts,
-        None,
-    );
+    let review = review(&recover(bed, in_place, |_| {}), &bed.hosts, None);
     review.findings.iter().any(|finding| finding.code == "E0489")
 }
 
@@ -86,27 +82,20 @@ fn a_host_that_is_up_is_not_called_unreachable() {
 fn a_missing_manifest_is_not_called_disabled() {
     let mut bed = outage().with_pods();
     bed.requests.restart = ["m1", "m2", "m3"].map(Into::into).into();
-    let Supervisor::Kubelet(pod) = bed.host(2).supervisor.clone() else { panic!() };
-    let with_manifest = |state| {
-        let mut pod = pod.clone();
-        pod.state = state;
-        Supervisor::Kubelet(pod)
-    };
+    let pod = bed.pod(2).clone();
+    let with_manifest = |state| Supervisor::Kubelet(Kubelet { state, ..pod.clone() });
 
     for (supervisor, words) in [
         (with_manifest(ManifestState::Absent), "`/pods/etcd.yaml`, the manifest of m2, is missing"),
         (Supervisor::Unknown, "static pod or container was found for m2"),
         (with_manifest(ManifestState::Parked), "etcd is disabled on the host of m2"),
     ] {
-        let mut remains = assumed_remains(&bed.topology, &bed.live, Some(&bed.hosts), &[]);
+        let mut recording = bed.recording_of_outage();
+        let remains = &mut recording.evidence.remains;
         remains.hosts.supervised.remove("m2");
         remains.hosts.supervisors.insert("m2".into(), supervisor);
-        let mut recording = Recording::default();
-        recording.evidence.remains = remains;
 
-        let asked = ChangeRequest { members: bed.requests.clone(), ..ChangeRequest::default() };
-        let request = PlanRequest { task: PlanTask::Change(asked), ..PlanRequest::default() };
-        let plan = make(&bed.topology, &recording, &request);
+        let plan = bed.plan_from(&recording);
         let told = plan.findings.iter().map(ToString::to_string).collect::<String>();
         assert!(!plan.applyable && told.contains(words), "{told}");
     }

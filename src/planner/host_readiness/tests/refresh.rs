@@ -5,8 +5,8 @@ use serde_json::json;
 use super::fixture::{Bed, codes};
 use crate::base::finding::{Finding, Severity};
 use crate::base::url::Url;
-use crate::model::cluster::member::Health;
 use crate::model::cluster::op::Op;
+use crate::model::etcd_config::SettingName;
 use crate::model::evidence::given_settings::GivenSettings;
 use crate::model::evidence::hosts::SiteProbeResult;
 use crate::model::topology::SettingsPolicy;
@@ -16,7 +16,7 @@ use crate::plan::Plan;
 fn settled(wanted: &str) -> (Bed, GivenSettings) {
     let mut bed = Bed::new(wanted);
     bed.ask_for("GOGC", "50");
-    (1..=3).for_each(|number| bed.store(number, "GOGC", "50"));
+    bed.store_everywhere("GOGC", "50");
     let given = json!({ "GOGC": "50" });
     (bed, serde_json::from_value(json!({ "1": given, "2": given, "3": given })).unwrap())
 }
@@ -42,7 +42,7 @@ fn drift_is_a_restart_with_a_record_and_without() {
     for record in [&record, &GivenSettings::default()] {
         assert_eq!(restarts(&bed.refreshed(record)), [""; 0]);
     }
-    bed.stored(2).get_mut("GOGC").unwrap().value = "80".to_owned();
+    bed.edit(2, "GOGC", "80");
     for record in [&record, &GivenSettings::default()] {
         assert_eq!(restarts(&bed.refreshed(record)), ["m2"]);
     }
@@ -53,7 +53,7 @@ fn a_restart_for_drift_shows_what_the_host_has() {
     let (mut bed, record) = settled("m1 m2 m3");
     bed.host(2).process.as_mut().unwrap().settings = None;
     bed.store(3, "GOGC", "80");
-    bed.stored(3).get_mut("GOGC").unwrap().value = "50".to_owned();
+    bed.edit(3, "GOGC", "50");
 
     for record in [&record, &GivenSettings::default()] {
         let plan = bed.refreshed(record);
@@ -87,7 +87,7 @@ fn drift_is_corrected_only_after_a_dead_member_is_replaced() {
     for (wanted, refused, last) in [("m1 m2 m3", "E0524", None), ("m1 m2 m4", "", Some("m2"))] {
         let (mut bed, record) = settled(wanted);
         bed.store(2, "GOGC", "80");
-        (bed.live.members[2].health, bed.host(3).process) = (Health::Dead, None);
+        bed.kill(3);
         let plan = bed.refreshed(&record);
         assert_eq!(refusals(&plan), refused);
         let promoted = plan.steps.iter().skip_while(|step| step.op() != &Op::Promote);
@@ -115,7 +115,7 @@ fn settings_that_another_tool_owns_are_restarted_once_it_has_written_them() {
     bed.topology.host.settings = SettingsPolicy::Check;
     bed.store(2, "GOGC", "80");
     assert_eq!(refusals(&bed.refreshed(&record)), "E0524");
-    bed.stored(2).get_mut("GOGC").unwrap().value = "50".to_owned();
+    bed.edit(2, "GOGC", "50");
     assert_eq!(restarts(&bed.refreshed(&record)), ["m2"]);
     bed.requests.restart = ["m2".into()].into();
     assert_eq!(restarts(&bed.refreshed(&record)), ["m2"]);
@@ -129,11 +129,7 @@ fn a_dropped_listener_is_closed_also_after_an_interruption_or_in_a_successor() {
     let listed = "https://10.0.0.3:2379,http://10.0.0.3:12379";
     bed.store(3, KEY, &format!("{listed},https://127.0.0.1:2379"));
     let (id, entry) = (bed.live.members[2].id, bed.topology.members[2].clone());
-    record
-        .0
-        .get_mut(&id)
-        .unwrap()
-        .insert(crate::model::etcd_config::SettingName::named(KEY), Some(listed.to_owned()));
+    record.0.get_mut(&id).unwrap().insert(SettingName::named(KEY), Some(listed.to_owned()));
     let written = |plan: Plan| {
         let changes = plan.settings().unwrap().iter().flat_map(|own| &own.changes);
         changes
@@ -168,8 +164,7 @@ fn a_member_that_joins_during_an_upgrade_may_miss_it() {
     let mut bed = Bed::replacement();
     bed.topology.cluster.version = "3.5.31".parse().ok();
     (1..=2).for_each(|number| bed.host(number).readiness.version = "3.5.31".parse().ok());
-    let warns =
-        |bed: &Bed| codes(&bed.refreshed(&GivenSettings::default()).findings).contains("W0528");
+    let warns = |bed: &Bed| codes(&bed.planned().findings).contains("W0528");
     assert!(warns(&bed));
     bed.host(4).readiness.version = "3.5.31".parse().ok();
     assert!(!warns(&bed));

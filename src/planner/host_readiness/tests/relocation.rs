@@ -1,7 +1,6 @@
 //! Members whose data is not where the file says.
 
 use super::fixture::{Bed, codes};
-use crate::model::evidence::given_settings::GivenSettings;
 use crate::model::evidence::hosts::{
     DataDirectory, DataState, FileSystem, HostFacts, LocationField, LocationMismatch, Relocation,
 };
@@ -24,15 +23,14 @@ fn relocated() -> Bed {
 #[test]
 fn only_a_replacement_moves_a_member_to_another_directory() {
     let mut bed = relocated();
-    let plan = |bed: &Bed| bed.refreshed(&GivenSettings::default());
-    assert_eq!(codes(&plan(&bed).findings), "E0523");
+    assert_eq!(codes(&bed.planned().findings), "E0523");
     bed.requests.restart = ["m3".into()].into();
-    assert_eq!(codes(&bed.review().findings), "E0523");
+    assert_eq!(bed.codes(), "E0523");
     bed.requests.restart = ["m2".into()].into();
-    assert_eq!(codes(&bed.review().findings), "W0515");
+    assert_eq!(bed.codes(), "W0515");
 
     (bed.requests.restart, bed.requests.replace) = ([].into(), ["m3".into()].into());
-    let moved = plan(&bed);
+    let moved = bed.planned();
     assert!(moved.applyable && moved.steps.iter().any(|step| relocated_by(&moved, step).is_some()));
     assert!(bed.written().contains(&"ETCD_DATA_DIR=/new".to_owned()));
     bed.host(3).relocation.as_mut().unwrap().destination.data.state = DataState::WithoutLog;
@@ -41,7 +39,7 @@ fn only_a_replacement_moves_a_member_to_another_directory() {
     bed.requests.replace.clear();
     (bed.topology.members[2].host.data_dir, bed.host(3).relocation) =
         (Some("/data/m3".to_owned()), None);
-    assert_eq!(plan(&bed).findings, []);
+    assert_eq!(bed.planned().findings, []);
 }
 
 #[test]
@@ -60,7 +58,7 @@ fn a_new_wal_directory_must_be_below_its_mount_point() {
             is_read_only: false,
         };
         bed.host(4).readiness.file_systems.insert(wal.to_owned(), disk);
-        assert_eq!(codes(&bed.review().findings), found);
+        assert_eq!(bed.codes(), found);
     }
 }
 
@@ -68,6 +66,6 @@ fn a_new_wal_directory_must_be_below_its_mount_point() {
 fn a_member_whose_database_was_deleted_is_replaced_and_not_restarted() {
     for (mut bed, found) in [(Bed::restart(), "E0512"), (Bed::replacement_in_place(), "")] {
         bed.host(3).process.as_mut().unwrap().has_deleted_database = true;
-        assert_eq!(codes(&bed.review().findings), found);
+        assert_eq!(bed.codes(), found);
     }
 }

@@ -2,25 +2,19 @@
 
 use super::fixture::{Bed, codes};
 use crate::model::etcd_config::SettingSyntax;
-use crate::model::evidence::given_settings::GivenSettings;
+use crate::planner::host_readiness::preflight::review;
 
 const RETENTION: &str = "ETCD_AUTO_COMPACTION_RETENTION";
 
-fn store_everywhere(bed: &mut Bed, name: &str, value: &str) {
-    for number in 1..=3 {
-        bed.store(number, name, value);
-    }
-}
-
 fn with_config_file() -> Bed {
     let mut bed = Bed::new("m1 m2 m3");
-    store_everywhere(&mut bed, "ETCD_CONFIG_FILE", "/etc/etcd.yaml");
+    bed.store_everywhere("ETCD_CONFIG_FILE", "/etc/etcd.yaml");
     bed
 }
 
 /// The codes of the findings about settings, in a plan with `policy.refresh`.
 fn verdict(bed: &Bed) -> String {
-    let mut findings = bed.refreshed(&GivenSettings::default()).findings.clone();
+    let mut findings = bed.planned().findings.clone();
     findings.retain(|found| ["E0144", "E0512", "E0528", "W0143", "W0144"].contains(&&*found.code));
     codes(&findings)
 }
@@ -29,7 +23,7 @@ fn verdict(bed: &Bed) -> String {
 fn a_limit_that_blocks_writes_is_refused_unless_only_the_hosts_have_it() {
     const LIMIT: &str = "ETCD_MAX_REQUEST_BYTES";
     let mut bed = Bed::restart();
-    store_everywhere(&mut bed, LIMIT, "0");
+    bed.store_everywhere(LIMIT, "0");
     assert_eq!(verdict(&bed), "W0143");
 
     bed.ask_for(LIMIT, "0");
@@ -46,7 +40,7 @@ fn a_limit_that_blocks_writes_is_refused_unless_only_the_hosts_have_it() {
 fn a_restart_introduces_a_pending_edit() {
     let mut bed = Bed::restart();
     bed.store(3, "ETCD_MAX_TXN_OPS", "128");
-    bed.stored(3).get_mut("ETCD_MAX_TXN_OPS").unwrap().value = "0".to_owned();
+    bed.edit(3, "ETCD_MAX_TXN_OPS", "0");
     assert_eq!(verdict(&bed), "E0144");
 
     bed.host(3).process = None;
@@ -79,7 +73,7 @@ fn an_ignored_key_that_is_already_stored_is_reported_and_blocks_nothing() {
     bed.ask_for("ETCD_LOG_FORMAT", "json");
     assert_eq!(verdict(&bed), "E0144 E0144 E0144");
 
-    store_everywhere(&mut bed, "ETCD_LOG_FORMAT", "json");
+    bed.store_everywhere("ETCD_LOG_FORMAT", "json");
     assert_eq!(verdict(&bed), "W0144");
 
     bed.requests.restart.insert("m3".into());
@@ -103,11 +97,7 @@ fn a_bad_value_that_only_the_file_has_is_not_blamed_on_a_host() {
         Some("invalid value \"8GB\" for flag -quota-backend-bytes".to_owned());
     bed.ask_for(QUOTA, "8GB");
     let blames_host = |bed: &Bed| {
-        let found = crate::planner::host_readiness::preflight::review(
-            &bed.refreshed(&GivenSettings::default()),
-            &bed.hosts,
-            None,
-        );
+        let found = review(&bed.planned(), &bed.hosts, None);
         found.findings.iter().any(|it| it.to_string().contains("etcd rejects a setting of m2"))
     };
     assert!(!blames_host(&bed));

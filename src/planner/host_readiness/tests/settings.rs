@@ -2,7 +2,6 @@
 
 use super::fixture::{Bed, codes};
 use crate::model::etcd_config::SettingName;
-use crate::model::evidence::given_settings::GivenSettings;
 use crate::model::evidence::settings_record::SettingsBase;
 use crate::planner::drift::on_hosts::HostComparison;
 use crate::planner::host_readiness::preflight::review;
@@ -50,7 +49,7 @@ fn the_defaults_of_a_package_give_way_and_what_somebody_has_set_stays() {
     assert!(!written.contains("SNAPSHOT") && bed.findings().starts_with("W0517"), "{written}");
     bed.ask_for("ETCD_SNAPSHOT_COUNT", "5");
     assert!(bed.written().contains(&"ETCD_SNAPSHOT_COUNT=5".to_owned()));
-    assert!(!bed.findings().contains("W0517"));
+    bed.assert_lacks("W0517");
 
     bed.store(4, "ETCD_LISTEN_CLIENT_URLS", "https://0.0.0.0:2379");
     let written = bed.written().join(" ");
@@ -108,7 +107,7 @@ fn a_refresh_restarts_each_member_that_differs_now_or_at_its_next_start() {
     };
     bed.ask_for("GOGC", "50");
     assert_eq!(bed.findings().matches("W0515").count(), 3);
-    (1..=3).for_each(|number| bed.store(number, "GOGC", "50"));
+    bed.store_everywhere("GOGC", "50");
     assert!(restarts(&bed).is_empty() && bed.findings().is_empty());
 
     // The run died between the write and the restart of m1, and somebody has edited the file of m2.
@@ -145,7 +144,7 @@ fn a_running_etcd_vouches_only_for_its_own_values() {
     let mut bed = Bed::restart();
     bed.store(3, "ETCD_MAX_WALS", "5k");
     assert_eq!(bed.findings(), "");
-    bed.stored(3).get_mut("ETCD_MAX_WALS").unwrap().value = "6k".into();
+    bed.edit(3, "ETCD_MAX_WALS", "6k");
     bed.assert_finds("must be a whole number");
 }
 
@@ -165,7 +164,7 @@ fn a_listen_url_gets_an_ip_address() {
 #[test]
 fn a_restart_puts_the_startup_probe_back() {
     let (mut bed, probe) = (Bed::restart().with_pods(), "startupProbe.failureThreshold");
-    (1..=3).for_each(|number| bed.store(number, probe, "8640"));
+    bed.store_everywhere(probe, "8640");
     assert_eq!(bed.written(), [format!("{probe}=24")]);
     bed.store(1, probe, "60");
     assert_eq!(bed.written(), [format!("{probe}=60")]);
@@ -181,8 +180,8 @@ fn an_edit_of_the_settings_for_joining_is_not_pending() {
     let codes_after_edit = |key: &str| {
         let mut bed = Bed::restart();
         bed.store(1, key, "1");
-        bed.stored(1).get_mut(key).unwrap().value = "2".to_owned();
-        codes(&bed.review().findings)
+        bed.edit(1, key, "2");
+        bed.codes()
     };
     assert_eq!(codes_after_edit("ETCD_MAX_WALS"), "W0516");
     assert_eq!(codes_after_edit("ETCD_INITIAL_CLUSTER_TOKEN"), "");
@@ -196,14 +195,13 @@ fn a_named_restart_corrects_a_member_while_another_is_down_unless_that_costs_the
         bed.store(2, "GOGC", "100");
         bed
     };
-    let record = GivenSettings::default();
 
     let mut bed = with_drift("m1 m2 m3 m4 m5", "voters=(m1* m2 m3 m4 m5!)");
-    let refused = bed.refreshed(&record);
+    let refused = bed.planned();
     assert!(!refused.applyable && refused.findings.iter().any(|it| it.code == "E0524"));
 
     bed.requests.restart.insert("m2".into());
-    let plan = bed.refreshed(&record);
+    let plan = bed.planned();
     assert!(plan.applyable, "{:?}", plan.findings);
     let steps: Vec<_> = plan.steps.iter().map(|step| step.action.doing()).collect();
     assert_eq!(steps, ["restarting m2"]);
@@ -212,7 +210,7 @@ fn a_named_restart_corrects_a_member_while_another_is_down_unless_that_costs_the
 
     let mut bed = with_drift("m1 m2 m3", "voters=(m1* m2 m3!)");
     bed.requests.restart.insert("m2".into());
-    let refused = bed.refreshed(&record);
+    let refused = bed.planned();
     assert!(
         !refused.applyable && refused.findings.iter().any(|it| it.code == "E0310"),
         "{:?}",

@@ -1,7 +1,6 @@
 //! Data and secrets that would pass through sudo's I/O log.
 
 use super::fixture::{Bed, codes};
-use crate::model::cluster::member::Health;
 use crate::planner::host_readiness::tests::moves;
 
 /// The codes of the findings about the log, if the host with this number has one.
@@ -18,8 +17,7 @@ fn with_secret(mut bed: Bed) -> Bed {
 }
 
 fn with_dead_m3(mut bed: Bed) -> Bed {
-    bed.live.members[2].health = Health::Dead;
-    bed.host(3).process = None;
+    bed.kill(3);
     bed
 }
 

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use super::fixture::{Bed, codes};
 use crate::base::finding::{Code, Finding};
 use crate::base::url::{Scheme, Urls};
-use crate::model::cluster::member::Health;
 use crate::model::etcd_config::SettingName;
 use crate::model::evidence::peer_certificates::PeerCertificateDefect;
 use crate::model::evidence::recording::Recording;
@@ -14,8 +13,6 @@ use crate::model::topology::{DataPolicy, DriverKind};
 use crate::plan::Plan;
 use crate::planner::host_readiness::preflight::review;
 use crate::planner::likely_mistakes::weaker_tls;
-use crate::planner::make::make;
-use crate::planner::request::{ChangeRequest, PlanRequest, PlanTask};
 use crate::planner::saved_plan::check_safe_now;
 
 const CA: &str = "ETCD_TRUSTED_CA_FILE";
@@ -35,10 +32,11 @@ fn secured(mut bed: Bed) -> Bed {
     bed.with_listeners()
 }
 
-/// Plans from the record in `seen`, without the hosts.
-fn planned(bed: &Bed, seen: &Recording) -> Plan {
-    let task = PlanTask::Change(ChangeRequest { members: bed.requests.clone(), ..<_>::default() });
-    make(&bed.topology, seen, &PlanRequest { task, ..PlanRequest::default() })
+/// The cluster without its hosts, with a record that m3 has the settings of its entry.
+fn as_applied(bed: &Bed) -> Recording {
+    let mut seen = Recording::from(bed.live.clone());
+    seen.evidence.settings.confirm(bed.live.members[2].id, &bed.topology.members[2]);
+    seen
 }
 
 fn about_tls(findings: &[Finding]) -> Vec<String> {
@@ -48,12 +46,12 @@ fn about_tls(findings: &[Finding]) -> Vec<String> {
 }
 
 fn without_hosts(bed: &Bed) -> Vec<String> {
-    about_tls(&planned(bed, &bed.live.clone().into()).findings)
+    about_tls(&bed.plan_from(&bed.live.clone().into()).findings)
 }
 
 /// The findings of the check that `apply` makes on the hosts, for a plan that was made without them.
 fn on_hosts(bed: &Bed) -> Vec<String> {
-    about_tls(&review(&planned(bed, &bed.live.clone().into()), &bed.hosts, None).findings)
+    about_tls(&review(&bed.plan_from(&bed.live.clone().into()), &bed.hosts, None).findings)
 }
 
 #[test]
@@ -81,9 +79,9 @@ fn a_member_that_joins_without_tls_needs_consent() {
 fn the_consent_is_saved_and_reviewed_only_with_a_start() {
     for (mut bed, starts) in [(Bed::restart(), true), (Bed::new("m1 m2 m3"), false)] {
         let seen = bed.live.clone().into();
-        let strict = planned(&bed, &seen);
+        let strict = bed.plan_from(&seen);
         bed.topology.policy.allow_weaker_tls = true;
-        let saved = Plan::from_json(&crate::base::json::write(&planned(&bed, &seen))).unwrap();
+        let saved = Plan::from_json(&crate::base::json::write(&bed.plan_from(&seen))).unwrap();
         assert_eq!(saved.requires.weaker_tls, starts);
         assert_eq!(saved.change_id() != strict.change_id(), starts);
     }
@@ -109,7 +107,7 @@ fn a_listener_that_a_new_host_already_has_counts() {
 fn stopped_with(bed: Bed, key: &str, value: &str) -> Bed {
     let mut bed = secured(bed);
     bed.store(3, key, value);
-    (bed.live.members[2].health, bed.host(3).process) = (Health::Dead, None);
+    bed.kill(3);
     bed
 }
 
@@ -140,9 +138,8 @@ fn a_stopped_member_keeps_a_difference_that_is_on_record() {
     bed.topology.members[2].host.listen_client_urls = Urls::from_setting(WITH_PLAIN);
     assert!(on_hosts(&bed).concat().starts_with("E0347"));
 
-    let mut seen = Recording::from(bed.live.clone());
-    seen.evidence.settings.confirm(bed.live.members[2].id, &bed.topology.members[2]);
-    assert_eq!(about_tls(&review(&planned(&bed, &seen), &bed.hosts, None).findings), [""; 0]);
+    let seen = as_applied(&bed);
+    assert_eq!(about_tls(&review(&bed.plan_from(&seen), &bed.hosts, None).findings), [""; 0]);
 }
 
 #[test]
@@ -150,15 +147,14 @@ fn a_start_opens_no_plain_listener_that_its_list_leaves_out() {
     let mut bed = stopped_with(Bed::restart(), LISTENERS, WITH_PLAIN);
     bed.store(1, LISTENERS, &WITH_PLAIN.replace("0.0.3", "0.0.1"));
     bed.topology.members[2].host.listed_defaults.insert(LISTENERS.to_owned());
-    let mut seen = Recording::from(bed.live.clone());
-    seen.evidence.settings.confirm(bed.live.members[2].id, &bed.topology.members[2]);
+    let seen = as_applied(&bed);
 
-    let findings = review(&planned(&bed, &seen), &bed.hosts, None).findings;
+    let findings = review(&bed.plan_from(&seen), &bed.hosts, None).findings;
     let refusal = findings.iter().find(|it| it.is(Code::WeakerTlsNotAllowed)).unwrap();
     assert!(refusal.help[0].text().as_str().starts_with("delete that listener"), "{refusal}");
 
     bed.topology.members[2].host.listen_client_urls = Urls::from_setting(WITH_PLAIN);
-    assert_eq!(about_tls(&review(&planned(&bed, &seen), &bed.hosts, None).findings), [""; 0]);
+    assert_eq!(about_tls(&review(&bed.plan_from(&seen), &bed.hosts, None).findings), [""; 0]);
 }
 
 #[test]
@@ -173,8 +169,7 @@ fn one_plain_listener_excuses_no_other() {
     ] {
         let mut bed = secured(Bed::restart());
         bed.store(3, LISTENERS, "https://10.0.0.3:2379,http://10.0.0.3:4001");
-        let next = format!("https://10.0.0.3:2379,{plain}");
-        bed.stored(3).get_mut(LISTENERS).unwrap().value = next;
+        bed.edit(3, LISTENERS, &format!("https://10.0.0.3:2379,{plain}"));
         assert_eq!(!on_hosts(&bed).is_empty(), is_weaker, "{plain}");
     }
 }
@@ -201,7 +196,7 @@ fn each_lost_protection_is_named() {
             bed.store(3, &format!("ETCD_{key}"), value);
         }
         let (key, value) = asked.split_once('=').unwrap();
-        bed.topology.members[2].host.env.insert(format!("ETCD_{key}"), value.to_owned());
+        bed.ask_of_third(&format!("ETCD_{key}"), value);
 
         let found = on_hosts(&bed).concat();
         assert_eq!(found.is_empty(), accepted.is_empty(), "{asked}: {found}");
@@ -217,12 +212,11 @@ fn without_a_record_only_a_removal_is_refused() {
     for (key, value, code) in [(CA, "", "E0347"), ("ETCD_CLIENT_CERT_AUTH", "false", "W0347")] {
         let mut bed = secured(Bed::restart());
         bed.topology.driver.kind = DriverKind::Exec;
-        bed.topology.members[2].host.env.insert(key.to_owned(), value.to_owned());
+        bed.ask_of_third(key, value);
         assert!(without_hosts(&bed).concat().starts_with(code), "{key}");
 
-        let mut seen = Recording::from(bed.live.clone());
-        seen.evidence.settings.confirm(bed.live.members[2].id, &bed.topology.members[2]);
-        assert_eq!(about_tls(&planned(&bed, &seen).findings), [""; 0]);
+        let seen = as_applied(&bed);
+        assert_eq!(about_tls(&bed.plan_from(&seen).findings), [""; 0]);
     }
 }
 
@@ -244,7 +238,7 @@ fn a_saved_plan_without_the_consent_is_refused() {
     let mut bed = secured(Bed::restart());
     (bed.topology.driver.kind, bed.topology.policy.allow_weaker_tls) = (DriverKind::Exec, true);
     bed.ask_for(CA, "");
-    let mut plan = planned(&bed, &bed.live.clone().into());
+    let mut plan = bed.plan_from(&bed.live.clone().into());
     assert!(check_safe_now(&plan).is_ok());
     plan.requires.weaker_tls = false;
     assert_eq!(codes(&check_safe_now(&plan).unwrap_err()), "E0347 E0347 E0347");
@@ -257,7 +251,7 @@ fn a_member_may_get_the_scheme_of_the_member_list_back() {
     entry.client_urls = with_scheme(&entry.client_urls, Scheme::Http);
     entry.host.listen_client_urls = entry.client_urls.clone();
     bed.live.members[2].client_urls = entry.client_urls.clone();
-    (bed.live.members[2].health, bed.host(3).process) = (Health::Dead, None);
+    bed.kill(3);
     assert_eq!([on_hosts(&bed), without_hosts(&bed)], [[""; 0]; 2]);
 }
 
@@ -272,7 +266,7 @@ fn only_the_revert_of_an_unfinished_change_needs_no_consent() {
     bed.topology.members[2].host.env = env.into();
     let mut seen = Recording::from(bed.live.clone());
     seen.evidence.settings.insert(id, &SettingName::named(CA), Some("/etc/ca.crt"));
-    let begun = planned(&bed, &seen);
+    let begun = bed.plan_from(&seen);
     let mut intent = begun.intent(Restarted::default());
     intent.scopes.push(begun.scope());
     seen.evidence.settings.insert(id, &SettingName::named(NAMES), Some("api"));
@@ -283,14 +277,14 @@ fn only_the_revert_of_an_unfinished_change_needs_no_consent() {
 
     bed.topology.members[2].host.env.remove(NAMES);
     let verdicts = |bed: &Bed, seen: &Recording| {
-        let plan = planned(bed, seen);
+        let plan = bed.plan_from(seen);
         let on_hosts = review(&plan, &bed.hosts, None).findings;
         [&plan.findings, &on_hosts]
             .map(|all| about_tls(all).concat().chars().take(5).collect::<String>())
     };
     assert_eq!(verdicts(&bed, &seen), ["W0347"; 2]);
     assert_eq!(verdicts(&bed, &finished), ["E0347"; 2]);
-    bed.topology.members[2].host.env.insert(CA.to_owned(), String::new());
+    bed.ask_of_third(CA, "");
     assert_eq!(verdicts(&bed, &seen), ["E0347"; 2]);
 }
 
@@ -306,10 +300,10 @@ fn new_peer_urls_need_certificates_that_still_have_the_old_ones() {
     let mut seen = Recording::from(bed.live.clone());
     seen.live.observed_at = "2026-01-01T00:00:00Z".to_owned();
     seen.evidence.cluster_name = Some(bed.topology.cluster.name.clone());
-    assert!(make(&bed.topology, &seen, &PlanRequest::default()).applyable);
+    assert!(bed.plan_from(&seen).applyable);
     seen.evidence.certificates.lacking =
         bed.live.members.iter().map(|it| (it.id, [PeerCertificateDefect::Name].into())).collect();
-    let refused = make(&bed.topology, &seen, &PlanRequest::default());
+    let refused = bed.plan_from(&seen);
     let refusal = refused.findings.iter().find(|finding| finding.code == "E0360").unwrap();
     assert!(refusal.to_string().contains("it lacks `10.0.0."), "{refusal}");
 }

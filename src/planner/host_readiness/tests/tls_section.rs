@@ -2,10 +2,9 @@
 
 use super::fixture::{Bed, codes};
 use crate::model::access::fixture::{Issued, bundle, ca, dated, leaf, parsed};
-use crate::model::cluster::member::Health;
 use crate::model::cluster::observation::Observation;
 use crate::model::evidence::hosts::{
-    Certificate, ChangedFile, FileChange, FileState, SiteProbeResult, TlsContent, TlsWrite,
+    Certificate, ChangedFile, FileChange, FileState, TlsContent, TlsWrite,
 };
 use crate::plan::Plan;
 use crate::planner::procedures::certificate_repair;
@@ -63,21 +62,15 @@ impl Bed {
             let address = format!("10.0.0.{host}");
             let fields = dated(leaf("member", &[names, &[&address]].concat()), begins, expires);
             let own = Issued::new(fields, Some(chain[0]));
-            let file =
-                FileState::Certificate(parsed(&[&[&own], &chain[..chain.len() - 1]].concat()));
-            self.host(host)
-                .readiness
-                .files
-                .extend([SERVER, PEER].map(|it| (it.into(), file.clone())));
+            let file = parsed(&[&[&own], &chain[..chain.len() - 1]].concat());
+            self.put_certificate(host, SERVER, file.clone());
+            self.put_certificate(host, PEER, file);
         }
     }
 
     pub(super) fn put(&mut self, path: &str, cas: &[&Issued]) {
         for host in 1..=3 {
-            self.host(host)
-                .readiness
-                .files
-                .insert(path.into(), FileState::Certificate(parsed(cas)));
+            self.put_certificate(host, path, parsed(cas));
         }
     }
 
@@ -89,10 +82,6 @@ impl Bed {
         tls.certificates =
             (0..).zip(files).map(|(at, it)| (format!("f{at}"), bundle(it))).collect();
         self.topology.members.iter_mut().for_each(|entry| entry.host.has_tls_section = true);
-    }
-
-    pub(super) fn planned(&self) -> Plan {
-        self.refreshed(&<_>::default())
     }
 
     /// Plans, and gives the hosts the plan's CA files and records.
@@ -109,10 +98,7 @@ impl Bed {
         for write in section.tls {
             if let TlsContent::Authorities(new) = write.content {
                 let file = Certificate::from_pem(&new.pem).unwrap();
-                self.host(number(&write.host))
-                    .readiness
-                    .files
-                    .insert(write.path, FileState::Certificate(file));
+                self.put_certificate(number(&write.host), &write.path, file);
             }
         }
         plan
@@ -123,11 +109,6 @@ impl Bed {
         let plan = self.planned();
         assert!(!plan.applyable && codes(&plan.findings).contains(code), "{}", shown(&plan));
         assert_says(&plan, words);
-    }
-
-    pub(super) fn kill(&mut self, host: usize) {
-        self.live.members[host - 1].health = Health::Dead;
-        self.host(host).process = None;
     }
 
     fn repair(&self, allow_outage: bool) -> Option<Plan> {
@@ -440,14 +421,12 @@ fn a_new_member_accepts_what_its_peers_accept() {
         bed.topology.tls = None;
         bed.topology.members.iter_mut().for_each(|entry| entry.host.has_tls_section = false);
         bed.put(CA, &of_peers);
-        let SiteProbeResult::Facts(model) = bed.hosts.0[0].probe.clone() else { panic!() };
-        let files = &mut bed.host(4).readiness.files;
-        files.extend(model.readiness.files);
+        let of_model = bed.host(1).readiness.files.clone();
+        bed.host(4).readiness.files.extend(of_model);
         let certificate = Issued::new(leaf("member", &["10.0.0.4"]), Some(&own));
-        files.extend(
-            [SERVER, PEER].map(|it| (it.into(), FileState::Certificate(parsed(&[&certificate])))),
-        );
-        files.insert(CA.into(), FileState::Certificate(parsed(&of_new)));
+        bed.put_certificate(4, SERVER, parsed(&[&certificate]));
+        bed.put_certificate(4, PEER, parsed(&[&certificate]));
+        bed.put_certificate(4, CA, parsed(&of_new));
         bed.assert_refuses("E0379", words);
     }
 }

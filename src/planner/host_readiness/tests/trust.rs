@@ -1,7 +1,7 @@
 //! The steps from http to https, and those to a new CA, are refused if they are taken in the wrong order.
 
 use super::fixture::Bed;
-use crate::model::evidence::hosts::{Certificate, FileState};
+use crate::model::evidence::hosts::Certificate;
 
 const CA: &str = "ETCD_PEER_TRUSTED_CA_FILE";
 
@@ -30,10 +30,9 @@ fn bed(trusted: &str) -> Bed {
             ("/expired-ca".into(), ca("old", 99)),
             ("/both".into(), Certificate { following: vec![ca("new", 200)], ..ca("old", 200) }),
         ];
-        bed.host(at)
-            .readiness
-            .files
-            .extend(files.map(|(path, certificate)| (path, FileState::Certificate(certificate))));
+        for (path, certificate) in files {
+            bed.put_certificate(at, &path, certificate);
+        }
     }
     bed
 }
@@ -59,12 +58,11 @@ fn what_another_member_lacks_forbids_a_restart() {
     let mut chained = bed("/old-ca");
     let between = Certificate { subject: ca("between", 0).subject, ..signed_by("old", 99) };
     let chain = Certificate { following: vec![between], ..signed_by("between", 200) };
-    chained.host(1).readiness.files.insert("/pki/node1.pem".into(), FileState::Certificate(chain));
+    chained.put_certificate(1, "/pki/node1.pem", chain);
     chained.assert_finds("`CN=ca` in `/pki/node1.pem` of m1 has expired");
 
     let mut expired = bed("/old-ca");
-    let old = FileState::Certificate(signed_by("old", 99));
-    expired.host(1).readiness.files.insert("/pki/node1.pem".into(), old);
+    expired.put_certificate(1, "/pki/node1.pem", signed_by("old", 99));
     expired.assert_finds("`/pki/node1.pem` of m1 has expired");
 
     let mut bare = bed("/old-ca");
@@ -88,7 +86,7 @@ fn a_plan_must_allow_the_names_of_the_peers() {
     // The plan does not introduce this one.
     let mut bed = bed("/old-ca");
     bed.store(1, HOSTNAME, "10.0.0.2");
-    assert!(!bed.findings().contains("E0522"), "{}", bed.findings());
+    bed.assert_lacks("E0522");
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Hosts on which a package has started its own etcd.
 
-use super::fixture::{Bed, codes};
+use super::fixture::Bed;
 use crate::base::url::Urls;
 use crate::model::cluster::survey::ListedMember;
 use crate::model::evidence::default_ids::{DEFAULT_IDS, is_described_by};
@@ -31,7 +31,7 @@ fn with_default_ids(mut bed: Bed) -> Bed {
 fn its_data_obstructs_a_join_whatever_ids_the_cluster_has() {
     for mut bed in [Bed::replacement(), with_default_ids(Bed::replacement())] {
         install_package(&mut bed, 4);
-        assert_eq!(codes(&bed.review().findings), "E0548");
+        assert_eq!(bed.codes(), "E0548");
         bed.assert_finds("with 2 keys");
         bed.assert_finds("/data/m4/member /data/m4/member-unconfigured");
     }

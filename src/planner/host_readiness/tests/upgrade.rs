@@ -3,8 +3,6 @@
 use super::fixture::Bed;
 use crate::base::version::Version;
 use crate::model::etcd_config::{SettingName, SettingSyntax};
-use crate::planner::make::make;
-use crate::planner::request::PlanRequest;
 
 /// All hosts have this version, and the file names it.
 fn upgrade(mut bed: Bed, version: &str) -> Bed {
@@ -86,7 +84,7 @@ fn a_variable_of_the_file_must_keep_its_effect() {
         for (name, value) in env {
             bed.ask_for(name, value);
         }
-        let findings = make(&bed.topology, &bed.recording(), &PlanRequest::default()).findings;
+        let findings = bed.plan_from(&bed.recording()).findings;
         let codes = findings.into_iter().map(|finding| finding.code.to_string());
         codes.filter(|code| code.ends_with("0526")).collect::<Vec<_>>()
     };
@@ -129,7 +127,7 @@ fn a_dead_member_does_not_come_back_with_a_later_minor_version() {
 fn a_peer_with_a_later_binary_does_not_spread_it() {
     let mut bed = Bed::replacement();
     bed.host(1).readiness.version = "3.6.16".parse().ok();
-    assert!(!bed.findings().contains("is needed"), "{}", bed.findings());
+    bed.assert_lacks("is needed");
 }
 
 #[test]

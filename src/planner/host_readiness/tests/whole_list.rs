@@ -3,7 +3,6 @@
 use super::fixture::{Bed, codes};
 use crate::base::json;
 use crate::base::url::Urls;
-use crate::model::cluster::member::Health;
 use crate::model::evidence::given_settings::GivenSettings;
 use crate::model::evidence::settings_record::SettingsRecord;
 use crate::plan::Plan;
@@ -44,7 +43,7 @@ fn a_new_list_closes_all_but_the_local_listeners() {
     let local = "http://127.0.0.2:4001,unix://etcd:0";
     for present in [&format!("{OWN},{OTHER}"), "https://0.0.0.0:2379"] {
         let bed = listing(Bed::new("m1 m2 m3"), 3, &format!("{present},{local}"));
-        let plan = bed.refreshed(&GivenSettings::default());
+        let plan = bed.planned();
         assert_eq!(written(&plan, CLIENT), format!("{OWN},{local}"));
 
         let saved = Plan::from_json(&json::write(&plan)).unwrap();
@@ -58,7 +57,7 @@ fn a_list_of_peer_listeners_is_whole_too() {
     let mut bed = Bed::new("m1 m2 m3").with_listeners();
     bed.topology.members[2].host.listed_defaults.insert(PEER.to_owned());
     bed.store(3, PEER, "https://0.0.0.0:2380");
-    assert_eq!(written(&bed.refreshed(&GivenSettings::default()), PEER), "https://10.0.0.3:2380");
+    assert_eq!(written(&bed.planned(), PEER), "https://10.0.0.3:2380");
     assert_eq!(codes(&bed.refreshed(&applied(&bed)).findings), "E0352");
 }
 
@@ -66,7 +65,7 @@ fn a_list_of_peer_listeners_is_whole_too() {
 fn a_new_member_gets_neither_leftover_nor_inherited_listeners() {
     for number in [3, 4] {
         let present = format!("https://10.0.0.{number}:2379,http://0.0.0.0:4001");
-        let plan = listing(Bed::replacement(), number, &present).refreshed(&<_>::default());
+        let plan = listing(Bed::replacement(), number, &present).planned();
         assert_eq!(written(&plan, CLIENT), "https://10.0.0.4:2379");
     }
 }
@@ -93,7 +92,7 @@ fn an_unchanged_list_is_refused_and_both_ways_out_work() {
 fn a_repair_keeps_the_listener() {
     for dead in [2, 3] {
         let mut bed = with_other_listener();
-        (bed.live.members[dead - 1].health, bed.host(dead).process) = (Health::Dead, None);
+        bed.kill(dead);
         bed.requests.restart.insert(format!("m{dead}").into());
         let plan = bed.refreshed(&applied(&bed));
         assert_eq!(written(&plan, CLIENT), "");
