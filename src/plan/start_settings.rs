@@ -14,7 +14,7 @@ pub(crate) mod skippable;
 pub(crate) mod tls_defaults;
 pub(crate) mod whole_lists;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::base::finding::Finding;
 use crate::base::version::Version;
@@ -28,12 +28,11 @@ use crate::model::evidence::hosts::{
 use crate::model::evidence::originals::StartOriginals;
 use crate::model::evidence::secret_values;
 use crate::model::evidence::settings_record::SettingsBase;
-use crate::model::topology::{MemberSpec, TlsSide, Topology};
+use crate::model::topology::{TlsSide, Topology};
 use crate::plan::diff::pair::kept;
 use crate::plan::job::Job;
-use crate::plan::requirements::{DefaultsScope, NewCluster};
+use crate::plan::requirements::DefaultsScope;
 use crate::plan::start_settings::listeners::Plain;
-use std::collections::BTreeMap;
 
 pub(crate) use inheritance::SettingsSource;
 pub(crate) use listeners::LISTENERS;
@@ -57,7 +56,7 @@ pub(crate) type LastCheck =
     fn(&Topology, &Job, &HostFacts, &StartSettings) -> Result<Vec<SettingChange>, Finding>;
 
 /// The settings that a member needs for a start. An empty value removes a setting.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct StartSettings {
     pub values: SettingValues,
     /// The settings that `host.env` sets.
@@ -128,7 +127,9 @@ impl StartSettings {
                 job.is_new(),
             ));
             if let Some(new_cluster) = new_cluster {
-                wanted.add_defaults(new_cluster, entry, facts);
+                let defaults = new_cluster.defaults(entry, &wanted.effective(facts), facts);
+                wanted.values.extend(defaults.clone());
+                wanted.of_new_cluster = Some(defaults);
             }
         }
         if facts.supervisor.mounts().is_some() {
@@ -142,12 +143,7 @@ impl StartSettings {
         let values = changes
             .iter()
             .map(|change| (change.key.clone(), change.to.clone().unwrap_or_default()));
-        Self {
-            values: values.collect(),
-            asked: BTreeSet::new(),
-            of_new_cluster: None,
-            peer_syntax: None,
-        }
+        Self { values: values.collect(), ..Self::default() }
     }
 
     /// All settings that etcd will start with: those of the host, overridden by these.
@@ -223,12 +219,6 @@ impl StartSettings {
             let usual = usual.unwrap_or(KUBEADM_STARTUP_FAILURES);
             self.values.insert(SettingName::STARTUP_FAILURES, usual.to_string());
         }
-    }
-
-    fn add_defaults(&mut self, cluster: NewCluster, entry: &MemberSpec, facts: &HostFacts) {
-        let defaults = cluster.defaults(entry, &self.effective(facts), facts);
-        self.values.extend(defaults.clone());
-        self.of_new_cluster = Some(defaults);
     }
 
     /// Extends the startup probe of a new member, and selects the image for a change of version.

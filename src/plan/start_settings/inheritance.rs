@@ -227,16 +227,17 @@ fn keeps_own(key: &SettingName, facts: &HostFacts) -> bool {
     let Some(own) = facts.stored.as_ref().and_then(|stored| stored.settings.get(key)) else {
         return false;
     };
-    let has_default =
-        [SettingName::DATA_DIR, SettingName::WAL_DIR].contains(key) || LISTENERS.contains(key);
     let lacks_image = *key == SettingName::IMAGE && own.value.is_empty();
-    !lacks_image && own.file == own.place.file && (!has_default || is_configured(facts))
+    !lacks_image && own.file == own.place.file && (!is_location(key) || is_configured(facts))
 }
 
 fn is_inheritable(key: &SettingName) -> bool {
-    let is_location =
-        [SettingName::DATA_DIR, SettingName::WAL_DIR].contains(key) || LISTENERS.contains(key);
     let is_for_etcd = key.as_str().starts_with("ETCD_")
         || [SettingName::IMAGE, SettingName::STARTUP_FAILURES].contains(key);
-    is_for_etcd && (is_location || identity(key.as_str()).is_none())
+    is_for_etcd && (is_location(key) || identity(key.as_str()).is_none())
+}
+
+/// Whether a setting is a directory or a listener. A package has defaults for those.
+fn is_location(key: &SettingName) -> bool {
+    [SettingName::DATA_DIR, SettingName::WAL_DIR].contains(key) || LISTENERS.contains(key)
 }

@@ -8,6 +8,7 @@ use crate::model::cluster::member::Health;
 use crate::model::etcd_config::{SettingName, SettingValues, urls};
 use crate::model::evidence::hosts::{HostFacts, covers, has_other_scheme};
 use crate::plan::job::Job;
+use crate::plan::listening::Traffic;
 
 /// Every setting that makes etcd listen.
 pub(crate) const LISTENERS: [SettingName; 4] = [
@@ -68,20 +69,12 @@ pub(super) fn merged(
     let Some(entry) = &job.entry else { return SettingValues::new() };
     let own = facts.settings().unwrap_or_default();
     let live = if job.is_new() { None } else { job.live.as_ref() };
-    let sides = [
-        ListenerSetting {
-            key: SettingName::LISTEN_PEER_URLS,
-            wanted: &entry.host.listen_peer_urls,
-            advertised: &entry.peer_urls,
-            before: live.map(|live| &live.peer_urls),
-        },
-        ListenerSetting {
-            key: SettingName::LISTEN_CLIENT_URLS,
-            wanted: &entry.host.listen_client_urls,
-            advertised: &entry.client_urls,
-            before: live.map(|live| &live.client_urls),
-        },
-    ];
+    let sides = [Traffic::Peer, Traffic::Client].map(|traffic| ListenerSetting {
+        key: traffic.setting(),
+        wanted: traffic.listeners_in_file(entry),
+        advertised: traffic.advertised_in_file(entry),
+        before: live.map(|live| traffic.advertised_by(live)),
+    });
 
     let mut merged = SettingValues::new();
     for side in sides {

@@ -21,14 +21,15 @@ impl Plan {
         self.requires.sync_settings.as_ref()
     }
 
+    /// Returns the entry of a step's member, if the step gives it the file's settings.
+    fn entry_to_apply(&self, step: &Step) -> Option<&MemberSpec> {
+        self.topology.member(&step.action.member).filter(|_| step.op().applies_settings())
+    }
+
     /// The recorded settings that a step changes.
     pub(crate) fn changed_settings(&self, step: &Step) -> Vec<ChangedSetting> {
-        match (self.settings_base(), self.topology.member(&step.action.member)) {
-            (Some(base), Some(entry)) if step.op().applies_settings() => {
-                base.changes(step.member_id, entry)
-            }
-            _ => Vec::new(),
-        }
+        let both = self.settings_base().zip(self.entry_to_apply(step));
+        both.map_or_default(|(base, entry)| base.changes(step.member_id, entry))
     }
 
     /// Returns the changed settings to display for a step. The old quota comes from etcd itself, so it needs no record.
@@ -71,7 +72,7 @@ impl Plan {
     }
 
     fn facts_before(&self, step: &Step) -> Option<&HostFacts> {
-        self.sites()?.of_member(step.member_id?)?.facts().ok()
+        self.sites()?.facts_of_member(step.member_id?)
     }
 
     /// Returns the topology entry of a step's member. For a start, it includes the settings that the file has dropped:
@@ -110,12 +111,7 @@ impl Plan {
 
     /// The settings whose originals a step keeps or restores.
     pub(crate) fn managed_settings(&self, step: &Step) -> ManagedSettings {
-        if !step.op().applies_settings() {
-            return ManagedSettings::default();
-        }
-        let Some(entry) = self.topology.member(&step.action.member) else {
-            return ManagedSettings::default();
-        };
+        let Some(entry) = self.entry_to_apply(step) else { return ManagedSettings::default() };
 
         let mut managed = match self.settings_base().zip(self.settings_owner(step)) {
             Some((base, id)) => base.managed(id, entry),
@@ -127,11 +123,8 @@ impl Plan {
 
     /// Returns the original values that a step restores on its member.
     pub(crate) fn restored_settings(&self, step: &Step) -> SettingValues {
-        let entry = self.topology.member(&step.action.member);
-        match (self.settings_base(), self.settings_owner(step), entry) {
-            (Some(base), Some(id), Some(entry)) if step.op().applies_settings() => {
-                base.restored(id, entry)
-            }
+        match (self.settings_base(), self.settings_owner(step), self.entry_to_apply(step)) {
+            (Some(base), Some(id), Some(entry)) => base.restored(id, entry),
             _ => SettingValues::new(),
         }
     }
@@ -188,10 +181,7 @@ impl Plan {
 
     /// The listeners that a step closes.
     pub(crate) fn closed_listeners(&self, step: &Step) -> ClosedListeners {
-        let entry = self.topology.member(&step.action.member);
-        let Some(entry) = entry.filter(|_| step.op().applies_settings()) else {
-            return ClosedListeners::default();
-        };
+        let Some(entry) = self.entry_to_apply(step) else { return ClosedListeners::default() };
 
         let mut closed = match self.settings_base().zip(self.settings_owner(step)) {
             Some((base, id)) => base.given.closed_listeners(id, &base.with_originals(id, entry)),
@@ -230,13 +220,10 @@ impl Plan {
             record.note_installer(hosts);
         }
     }
-}
 
-impl Plan {
     /// Whether a step may write a setting of the file that the cluster's record does not show as changed.
     pub(crate) fn may_write_named_settings(&self, step: &Step) -> bool {
-        let entry = self.topology.member(&step.action.member);
-        let Some(entry) = entry.filter(|_| step.op().applies_settings()) else { return false };
+        let Some(entry) = self.entry_to_apply(step) else { return false };
         let named = settings_of(entry);
         match (self.settings(), self.settings_base()) {
             (Some(written), _) => {

@@ -7,8 +7,7 @@ use crate::model::cluster::member::MemberId;
 use crate::model::cluster::op::Op;
 use crate::model::evidence::given_settings::{ChangedSetting, GivenSettings};
 use crate::model::evidence::secret_values::WITHHELD;
-use crate::plan::Plan;
-use crate::plan::Step;
+use crate::plan::{Plan, Step};
 
 /// Whether there are changes, and the record has never had any of their settings, or has them as secrets that it cannot
 /// compare. A value that an interrupted start left unknown counts as recorded.

@@ -33,12 +33,8 @@ pub(crate) fn deletions(
     }
 
     let mut all: Vec<_> = plan.steps.iter().filter_map(|step| of_step(plan, step, hosts)).collect();
-    all.extend(hosts.0.iter().filter_map(|site| unwanted_admin(plan, site)).filter(|it| {
-        !plan
-            .steps
-            .iter()
-            .any(|step| step.member_id == Some(it.member_id) && leaves(step, &it.host))
-    }));
+    let of_admin = hosts.0.iter().filter_map(|site| unwanted_admin(plan, site));
+    all.extend(of_admin.filter(|it| !has_leaving_step(plan, it)));
     for earlier in pending.iter().filter(|earlier| is_gone_afterwards(plan, earlier)) {
         if !all.iter().any(|it| it.member_id == earlier.member_id && it.host == earlier.host) {
             all.push(earlier.clone());
@@ -129,11 +125,12 @@ fn leaves(step: &Step, host: &str) -> bool {
 /// Whether the member of an earlier deletion has left its host, or does so in this plan.
 fn is_gone_afterwards(plan: &Plan, earlier: &KeyDeletion) -> bool {
     let Some(member) = plan.base.member(earlier.member_id) else { return true };
-    plan.topology.place_of(member).host != earlier.host
-        || plan
-            .steps
-            .iter()
-            .any(|step| step.member_id == Some(member.id) && leaves(step, &earlier.host))
+    plan.topology.place_of(member).host != earlier.host || has_leaving_step(plan, earlier)
+}
+
+/// Whether a step takes the member of a deletion off its host.
+fn has_leaving_step(plan: &Plan, keys: &KeyDeletion) -> bool {
+    plan.steps.iter().any(|step| step.member_id == Some(keys.member_id) && leaves(step, &keys.host))
 }
 
 /// Returns the entries on the machine that has the keys, under any of its addresses.

@@ -290,21 +290,19 @@ impl Need<'_> {
                 "give {member} TLS files of its own, by naming other paths in its `host.env`"
             );
             self.check_is_own(path, found).map_err(|refusal| refusal.help(help))?;
-            if let Some(owner) = owner_of(path, found) {
-                let refusal = Code::FileIsNotOurs.refusal(format!(
+
+            let refusal = if let Some(owner) = owner_of(path, found) {
+                Code::FileIsNotOurs.refusal(format!(
                     "`{host}`: `{path}` belongs to {owner}, so it is not replaced"
-                ));
-                return Err(
-                    refusal.help(format!("name another path in the `host.env` of {member}"))
-                );
-            }
-            if !path.starts_with('/') || path.starts_with("/run/") {
-                return Err(Code::CannotIssue
-                    .refusal(format!(
-                        "`{host}`: `{path}` is relative, or does not survive a reboot"
-                    ))
-                    .help(format!("name another path in the `host.env` of {member}")));
-            }
+                ))
+            } else if !path.starts_with('/') || path.starts_with("/run/") {
+                Code::CannotIssue.refusal(format!(
+                    "`{host}`: `{path}` is relative, or does not survive a reboot"
+                ))
+            } else {
+                continue;
+            };
+            return Err(refusal.help(format!("name another path in the `host.env` of {member}")));
         }
         Ok(())
     }

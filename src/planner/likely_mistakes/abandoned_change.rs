@@ -2,14 +2,13 @@
 
 use crate::base::finding::{Code, Finding};
 use crate::model::cluster::member::Name;
-use crate::model::cluster::observation::LiveMember;
 use crate::model::cluster::op::{DataLocation, Op};
 use crate::model::record::intent::Intent;
 use crate::model::topology::{DataPolicy, Hook};
 use crate::plan::Plan;
 use crate::plan::job::Job;
 use crate::plan::purpose::PlanPurpose;
-use crate::planner::likely_mistakes::leftovers::skipped_stop;
+use crate::planner::likely_mistakes::leftovers::{is_removed, skipped_stop};
 
 /// Warns of the hosts that an unfinished apply was to give a member or take it from, and that this plan no longer looks
 /// at.
@@ -22,9 +21,6 @@ pub(crate) fn warning(plan: &Plan, intent: &Intent) -> Option<Finding> {
         let has_step = Job::all(plan).into_iter().chain(skipped).any(|job| job.place() == at);
         has_step || plan.topology.members.iter().any(|entry| entry.place() == *at)
     };
-    let is_removed = |member: &&LiveMember| {
-        plan.steps.iter().any(|it| matches!(it.op(), Op::Remove) && it.member_id == Some(member.id))
-    };
     let directory = |at: &DataLocation| {
         at.data_dir.as_ref().map_or("its data directory".to_owned(), |it| format!("`{it}`"))
     };
@@ -34,7 +30,7 @@ pub(crate) fn warning(plan: &Plan, intent: &Intent) -> Option<Finding> {
         let member = &step.member;
         match step.op() {
             Op::MoveData { from, to } => {
-                let is_given_up = intent.old_member(member).is_some_and(|it| is_removed(&it));
+                let is_given_up = intent.old_member(member).is_some_and(|it| is_removed(plan, it));
                 if !is_in_use(to) || is_given_up {
                     let or_whole = if is_in_use(to) { "" } else { " or `member`" };
                     lines.push(format!(
@@ -56,7 +52,7 @@ pub(crate) fn warning(plan: &Plan, intent: &Intent) -> Option<Finding> {
     }
 
     // A later apply may have overwritten the record of the move. The member's client URLs still show its old host.
-    for member in plan.base.members.iter().filter(is_removed) {
+    for member in plan.base.members.iter().filter(|it| is_removed(plan, it)) {
         let entry = plan.topology.members.iter().find(|entry| entry.peer_urls == member.peer_urls);
         if let Some((entry, old)) = entry.zip(member.client_urls.first())
             && entry.data == DataPolicy::Copy

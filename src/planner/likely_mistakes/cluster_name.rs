@@ -15,7 +15,7 @@ use std::collections::BTreeSet;
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintPremise, HintTask};
 use crate::base::text::Text;
-use crate::model::cluster::member::{Health, Name};
+use crate::model::cluster::member::Name;
 use crate::model::cluster::observation::{LiveMember, Observation};
 use crate::model::cluster::op::Op;
 use crate::model::evidence::settings_record::SettingsRecord;
@@ -24,6 +24,7 @@ use crate::model::topology::{DataPolicy, MemberSpec, PLACEHOLDER_NAME};
 use crate::plan::Plan;
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::step_safety::troubles;
+use crate::planner::likely_mistakes::leftovers::is_removed;
 
 /// The name in the cluster's record, if it has one, or why that record could not be read.
 pub(crate) type RecordedName<'a> = Result<Option<&'a str>, &'a UnreadKeys>;
@@ -62,22 +63,21 @@ pub(crate) fn check_recorded_name(
     }
 
     let members = now.members.iter().map(located);
+    let if_copy =
+        HintPremise::Mistake.say("if this file is a copy, correct its endpoints and `cluster.id`");
     if let Some(why) = why_name_cannot_be_recorded(plan, now, recorded) {
         let warning = Code::NameCannotBeRecorded
             .warning("this plan keeps no member, and no recorded name shows that the file is for this cluster")
             .details(members)
             .detail(format!("the name cannot be recorded now: {}", why.as_str()))
-            .help(HintPremise::Mistake.say("if this file is a copy, correct its endpoints and `cluster.id`"));
+            .help(if_copy);
         return Ok(Some(warning));
     }
 
     Err(Code::NameNotRecorded
         .refusal("this plan keeps no member, and the cluster has not recorded its name yet")
         .details(members)
-        .help(
-            HintPremise::Mistake
-                .say("if this file is a copy, correct its endpoints and `cluster.id`"),
-        )
+        .help(if_copy)
         .help(
             HintPremise::Confirmed
                 .say(
@@ -91,20 +91,17 @@ pub(crate) fn check_recorded_name(
 
 /// Whether the file has a peer URL of a member of `live` that no step removes.
 pub(crate) fn keeps_one_of(plan: &Plan, live: &Observation) -> bool {
-    let is_removed = |member: &LiveMember| {
-        let mut steps = plan.steps.iter().filter(|step| step.member_id == Some(member.id));
-        steps.any(|step| matches!(step.op(), Op::Remove))
-    };
-    live.members
-        .iter()
-        .filter(|member| !is_removed(member))
-        .any(|member| plan.topology.members.iter().any(|entry| stays(member, entry)))
+    let mut kept = live.members.iter().filter(|member| !is_removed(plan, member));
+    kept.any(|member| has_entry(plan, member))
 }
 
 /// Whether the file has more than half of the members of `live`, which no copy for another cluster has.
 fn has_most_members_of(plan: &Plan, live: &Observation) -> bool {
-    let has_entry = |it: &&LiveMember| plan.topology.members.iter().any(|own| stays(it, own));
-    2 * live.members.iter().filter(has_entry).count() > live.members.len()
+    2 * live.members.iter().filter(|it| has_entry(plan, it)).count() > live.members.len()
+}
+
+fn has_entry(plan: &Plan, member: &LiveMember) -> bool {
+    plan.topology.members.iter().any(|entry| stays(member, entry))
 }
 
 /// Whether a member stays at one of its peer URLs, and is not among the `replaced`. A member with the same name at
@@ -193,8 +190,7 @@ fn why_name_cannot_be_recorded(
     if let Some(trouble) = troubles(now).into_iter().next() {
         return Some(trouble.message);
     }
-    let is_down = |it: &&LiveMember| !matches!(it.health, Health::Healthy | Health::Behind);
-    if let Some(member) = now.members.iter().find(is_down) {
+    if let Some(member) = now.members.iter().find(|it| !it.health.serves()) {
         return Some(format!("{member} is not healthy").into());
     }
     if plan.requires.divergence.is_some() {

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use crate::base::text::{Text, listed};
 use crate::model::cluster::action::Action;
-use crate::model::cluster::observation::Observation;
+use crate::model::cluster::observation::{LiveMember, Observation};
 use crate::model::cluster::op::Op;
 use crate::model::etcd_config::SettingName;
 use crate::model::evidence::hosts::{DataState, HostFacts, HostSection, ManifestState, Supervisor};
@@ -117,6 +117,11 @@ impl FinishedWork<'_> {
             format!("{data} in {}", listed(directories))
         })
     }
+}
+
+/// Whether a step removes this member.
+pub(super) fn is_removed(plan: &Plan, member: &LiveMember) -> bool {
+    plan.steps.iter().any(|step| *step.op() == Op::Remove && step.member_id == Some(member.id))
 }
 
 /// Returns the stop that a removal does without, because its member is down already.

@@ -101,8 +101,7 @@ mod tests {
     use crate::model::evidence::recording::Recording;
     use crate::model::topology::{Topology, TopologyFile};
     use crate::planner::make::make;
-    use crate::planner::request::PlanRequest;
-    use crate::planner::request::PlanTask;
+    use crate::planner::request::{PlanRequest, PlanTask};
     use crate::shared::notation::Notation as _;
 
     const TYPO: SettingName = SettingName::named("ETCD_SNAPSHOT_CONT");

@@ -9,7 +9,7 @@ use crate::model::topology::TopologyFile;
 use crate::plan::Plan;
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::step_safety::can_downgrade;
-use crate::planner::likely_mistakes::unasked_upgrade::version_of_data;
+use crate::planner::likely_mistakes::unasked_upgrade::{minor_of, version_of_data};
 
 /// Refuses a plan that upgrades for good, if the file neither asks for a backup nor declines it.
 pub(crate) fn refusal(plan: &Plan, file: &TopologyFile, recording: &Recording) -> Option<Finding> {
@@ -66,7 +66,7 @@ fn in_outage(plan: &Plan, file: &TopologyFile, recording: &Recording) -> Option<
         return None;
     }
 
-    let old = minor(from);
+    let old = minor_of(from);
     let instead = if file.policy.backup_dir.is_some() { " instead of `backupDir`" } else { "" };
     let refusal = needs_backup(from, to)
         .detail("no backup can be taken without a quorum")
@@ -78,13 +78,9 @@ fn in_outage(plan: &Plan, file: &TopologyFile, recording: &Recording) -> Option<
 }
 
 fn needs_backup(from: Version, to: Version) -> Finding {
-    let (from, to) = (minor(from), minor(to));
+    let (from, to) = (minor_of(from), minor_of(to));
     Code::UpgradeNeedsBackup
         .refusal(format!("only a backup can undo the upgrade from etcd {from} to {to}"))
-}
-
-fn minor(Version { major, minor, .. }: Version) -> String {
-    format!("{major}.{minor}")
 }
 
 /// Whether an unfinished apply has begun this upgrade: one of its members runs the new version, or is down.
@@ -105,8 +101,7 @@ mod tests {
     use super::*;
     use crate::model::topology::Topology;
     use crate::planner::make::make;
-    use crate::planner::request::PlanRequest;
-    use crate::planner::request::PlanTask;
+    use crate::planner::request::{PlanRequest, PlanTask};
     use crate::shared::notation::Notation as _;
 
     /// Whether the start of three stopped members is refused, with this version of their data and of each binary.

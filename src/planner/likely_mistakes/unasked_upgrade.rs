@@ -73,14 +73,8 @@ pub(crate) fn check_installed(
 ) -> Option<Finding> {
     limit.is_minor_before(installed).then(|| {
         let problem = format!("`{host}`: {member} would start with etcd {installed}");
-        refusal(
-            &problem,
-            installed,
-            limit,
-            HintTask::Install(limit.minor)
-                .say(format!("install etcd {} on `{host}`", minor_of(limit)))
-                .about([host]),
-        )
+        let help = format!("install etcd {} on `{host}`", minor_of(limit));
+        refusal(&problem, installed, limit, HintTask::Install(limit.minor).say(help).about([host]))
     })
 }
 
@@ -122,7 +116,8 @@ fn refusal(problem: &str, found: Version, limit: Version, help: Hint) -> Finding
     refusal.help(format!("or ask for that upgrade: `cluster.version: \"{found}\"`"))
 }
 
-fn minor_of(Version { major, minor, .. }: Version) -> String {
+/// Returns a version without its patch: `3.5`.
+pub(super) fn minor_of(Version { major, minor, .. }: Version) -> String {
     format!("{major}.{minor}")
 }
 

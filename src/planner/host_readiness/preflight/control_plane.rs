@@ -189,7 +189,7 @@ impl PreflightChecker<'_> {
         self.plan.steps.iter().any(|step| step.member_id == Some(member.id) && is_meant(step.op()))
     }
 
-    fn member_at(&self, site: &MemberSite) -> Option<&LiveMember> {
+    pub(super) fn member_at(&self, site: &MemberSite) -> Option<&LiveMember> {
         self.plan.base.member(site.member_id?)
     }
 }

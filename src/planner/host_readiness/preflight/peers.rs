@@ -2,7 +2,6 @@
 
 use super::PreflightChecker;
 use crate::model::access::port::CaSource;
-use crate::model::cluster::member::Health;
 use crate::model::cluster::observation::LiveMember;
 use crate::model::cluster::op::Op;
 use crate::model::evidence::hosts::{HostReadiness, MemberSite};
@@ -16,10 +15,9 @@ impl PreflightChecker<'_> {
     /// off is left out, because it may be the very reason for the start.
     pub(super) fn readiness_of_peers(&self) -> Vec<&HostReadiness> {
         let is_healthy = |site: &&MemberSite| match self.plan.purpose() {
-            PlanPurpose::Change | PlanPurpose::Upkeep => site
-                .member_id
-                .and_then(|id| self.plan.base.member(id))
-                .is_some_and(|live| matches!(live.health, Health::Healthy | Health::Behind)),
+            PlanPurpose::Change | PlanPurpose::Upkeep => {
+                self.member_at(site).is_some_and(|live| live.health.serves())
+            }
             PlanPurpose::Recovery
             | PlanPurpose::RollBack
             | PlanPurpose::Renewal
@@ -53,8 +51,8 @@ impl PreflightChecker<'_> {
                 }
                 Some(_) => return None,
                 None => {
-                    let facts = self.hosts.of_member(member.id)?.facts().ok()?;
-                    (facts, facts.process.as_ref()?.settings.clone()?, CaSource::Loaded)
+                    let facts = self.hosts.facts_of_member(member.id)?;
+                    (facts, facts.running()?.clone(), CaSource::Loaded)
                 }
             };
             Some(PeerWithSettings { name: self.plan.name(member), facts, values, source })

@@ -52,7 +52,7 @@ pub(crate) fn check_hosts(plan: &Plan, sites: &MemberSites) -> Option<Finding> {
 }
 
 pub(crate) fn probed_settings(sites: &MemberSites, id: MemberId) -> Option<HostSettings> {
-    sites.of_member(id)?.facts().ok()?.host_settings()
+    sites.facts_of_member(id)?.host_settings()
 }
 
 /// Builds the hint to run `apply --refresh`, for when the hosts contradict the recorded originals.

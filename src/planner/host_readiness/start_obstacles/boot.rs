@@ -11,8 +11,11 @@ use crate::model::evidence::hosts::{
 };
 use crate::model::topology::Topology;
 use crate::plan::job::Job;
+use crate::plan::listening::Traffic;
 use crate::plan::start_settings::StartSettings;
 use crate::planner::host_readiness::start_obstacles::StartContext;
+
+const CORRECT_THE_HOST: &str = "make these changes on that host, and run the same command again";
 
 pub(super) fn starts_etcd(start: &StartContext<'_>) -> Vec<Finding> {
     Vec::from_iter(would_not_start(start.job, start.facts))
@@ -94,11 +97,8 @@ fn would_change_settings(job: &Job, facts: &HostFacts) -> Option<Finding> {
         [format!("`{file}` needs these changes:")].into_iter().chain(diff)
     });
 
-    (!corrections.is_empty()).then(|| {
-        refusal(job, "would not have the settings of the file").details(lines).help(
-            HintTask::Repeat.say("make these changes on that host, and run the same command again"),
-        )
-    })
+    let refusal = refusal(job, "would not have the settings of the file").details(lines);
+    (!corrections.is_empty()).then(|| refusal.help(HintTask::Repeat.say(CORRECT_THE_HOST)))
 }
 
 /// Refuses a reboot after which the member would lose a listener.
@@ -107,12 +107,9 @@ fn would_change_settings(job: &Job, facts: &HostFacts) -> Option<Finding> {
 /// configuration file has changed. Those in the topology file are then used, of which only the scheme and the port are
 /// certain.
 fn would_stop_listening(job: &Job, facts: &HostFacts) -> Option<Finding> {
-    let (stored, host) = (facts.stored.as_ref()?.values(), &job.entry.as_ref()?.host);
-    let sides = [
-        (SettingName::named("ETCD_LISTEN_PEER_URLS"), &host.listen_peer_urls),
-        (SettingName::named("ETCD_LISTEN_CLIENT_URLS"), &host.listen_client_urls),
-    ];
-    sides.into_iter().find_map(|(key, in_file)| {
+    let (stored, entry) = (facts.stored.as_ref()?.values(), job.entry.as_ref()?);
+    [Traffic::Peer, Traffic::Client].into_iter().find_map(|traffic| {
+        let (key, in_file) = (traffic.setting(), traffic.listeners_in_file(entry));
         let (next, now) = (urls(&stored, &key), facts.running().map(|now| urls(now, &key)));
         let replaces = |next: &Url, old: &Url| match now {
             Some(_) => covers(next, old),
@@ -125,10 +122,7 @@ fn would_stop_listening(job: &Job, facts: &HostFacts) -> Option<Finding> {
         let lost = needed.find(|old| !next.iter().any(|next| replaces(next, old)))?;
         refusal(job, &format!("would not listen on `{lost}`"))
             .detail(format!("`{key}` needs that URL, and has `{next}`"))
-            .help(
-                HintTask::Repeat
-                    .say("make these changes on that host, and run the same command again"),
-            )
+            .help(HintTask::Repeat.say(CORRECT_THE_HOST))
             .into()
     })
 }

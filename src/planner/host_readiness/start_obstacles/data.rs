@@ -167,6 +167,8 @@ fn foreign_data(start: &StartContext<'_>, owner: WalOwner) -> Finding {
             .help(HintTask::StayInPlace.say(stay).about([member]).edits_file());
     }
 
+    let elsewhere = HintPremise::Mistake
+        .say("if the member belongs elsewhere on this host: `host.unit`, `host.dataDir`");
     let stays = |live: &&LiveMember| {
         live.id == owner.member
             && Some(owner.cluster) == job.cluster
@@ -177,11 +179,7 @@ fn foreign_data(start: &StartContext<'_>, owner: WalOwner) -> Finding {
         return start
             .refusal(format!("`{path}` has the data of another member, {other}, which is running"))
             .help(HintTask::CorrectSetup.say(format!("correct the `host.address` of {member}")))
-            .help(
-                HintPremise::Mistake.say(
-                    "if the member belongs elsewhere on this host: `host.unit`, `host.dataDir`",
-                ),
-            );
+            .help(elsewhere);
     }
 
     let rename =
@@ -189,10 +187,7 @@ fn foreign_data(start: &StartContext<'_>, owner: WalOwner) -> Finding {
     start
         .refusal(format!("`{path}` has the data of another member, and not that of {member}"))
         .detail(format!("it is member {} of cluster {}", owner.member, owner.cluster))
-        .help(
-            HintPremise::Mistake
-                .say("if the member belongs elsewhere on this host: `host.unit`, `host.dataDir`"),
-        )
+        .help(elsewhere)
         .help(
             HintPremise::Confirmed
                 .say(format!(

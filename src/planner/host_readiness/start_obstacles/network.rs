@@ -122,6 +122,10 @@ pub(super) fn can_share_client_port(start: &StartContext<'_>) -> Vec<Finding> {
     }))
 }
 
+fn all_listeners(start: &StartContext<'_>) -> Vec<Url> {
+    LISTENERS.iter().flat_map(|key| urls(start.values, key).to_vec()).collect()
+}
+
 /// Asks for addresses to listen on, in place of `wrong`.
 fn name_listeners(start: &StartContext<'_>, wrong: &Url) -> &'static str {
     let mut in_file = start.job.entry.iter().flat_map(MemberSpec::own_listeners);
@@ -142,8 +146,7 @@ pub(super) fn is_reachable_in_container(start: &StartContext<'_>) -> Vec<Finding
     let is_of_host = |url: &Url| {
         start.facts.machine.addresses.values().flatten().any(|own| *own == url.canonical_host())
     };
-    let listeners = LISTENERS.into_iter().flat_map(|key| urls(start.values, &key).to_vec());
-    let unbound = listeners.filter(is_of_host).map(|url| {
+    let unbound = all_listeners(start).into_iter().filter(is_of_host).map(|url| {
         start
             .refusal(format!("the container has its own network, so etcd cannot listen on `{url}`"))
             .help(name_listeners(start, &url))
@@ -163,7 +166,7 @@ pub(super) fn is_reachable_in_container(start: &StartContext<'_>) -> Vec<Finding
 
 /// Warns if a listener that the file has dropped stays open through a wildcard in the host's settings.
 pub(super) fn closes_listeners(start: &StartContext<'_>) -> Vec<Finding> {
-    let all: Vec<_> = LISTENERS.iter().flat_map(|key| urls(start.values, key).to_vec()).collect();
+    let all = all_listeners(start);
     let is_listed =
         |url: &Url| start.job.entry.iter().flat_map(listeners_of).any(|(_, it)| it.contains(url));
     let still_open = start.job.closes.dropped.iter().filter_map(|closed| {
@@ -223,8 +226,7 @@ pub(super) fn gaps(start: &StartContext<'_>) -> Vec<String> {
 /// start that looked successful.
 pub(super) fn serves_kubelet_probes(start: &StartContext<'_>) -> Vec<Finding> {
     let Supervisor::Kubelet(kubelet) = &start.facts.supervisor else { return Vec::new() };
-    let listeners: Vec<_> =
-        LISTENERS.iter().flat_map(|key| urls(start.values, key).to_vec()).collect();
+    let listeners = all_listeners(start);
     let serves = |listener: &Url, probe: &Url| {
         let is_same_port = (listener.scheme(), listener.port()) == (probe.scheme(), probe.port());
         let is_there = if probe.is_wildcard() {

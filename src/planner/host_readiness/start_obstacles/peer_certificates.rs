@@ -98,7 +98,7 @@ fn handshake_failure(
     client: &PeerWithSettings<'_>,
     server: &PeerWithSettings<'_>,
 ) -> Option<HandshakeFailure> {
-    let listeners = urls(&server.values, &SettingName::named("ETCD_LISTEN_PEER_URLS"));
+    let listeners = urls(&server.values, &SettingName::LISTEN_PEER_URLS);
     if !listeners.iter().all(Url::is_https) || listeners.is_empty() {
         return None;
     }

@@ -5,7 +5,7 @@ use crate::base::version::Version;
 use crate::model::etcd_config::{
     MemberSettings, SettingEffect, SettingName, SettingProblem, SettingValues,
 };
-use crate::model::evidence::hosts::{FileState, HostFacts};
+use crate::model::evidence::hosts::HostFacts;
 use crate::model::topology::MemberSpec;
 use crate::planner::host_readiness::start_obstacles::{StartContext, StartTrigger, program};
 
@@ -106,10 +106,7 @@ fn host_settings(
 ) -> MemberSettings {
     let key_algorithm = |setting: &str| {
         let path = facts.supervisor.host_path(values.get(setting)?)?;
-        match facts.readiness.files.get(&path)? {
-            FileState::Certificate(certificate) => certificate.key_algorithm(),
-            _ => None,
-        }
+        facts.certificate_at(&path)?.key_algorithm()
     };
     let requested = entry.iter().flat_map(|entry| entry.host.env.keys());
 
