@@ -102,8 +102,7 @@ impl LargeWal {
         (lacks_room || bytes / USUAL_RATIO > database?).then_some(())?;
 
         let entry = file.zip(site.entry.as_ref()).and_then(|(file, name)| file.member(name));
-        let settings =
-            facts.running().cloned().or_else(|| facts.settings()).or(entry.map(variables));
+        let settings = facts.settings_in_use().or(entry.map(variables));
         let setting =
             |name| SettingName::number(settings.as_ref()?.get(&SettingName::named(name))?);
         let of_flag =

@@ -26,12 +26,11 @@ mod unused_data;
 
 use serde::{Deserialize, Serialize};
 
-use crate::base::finding::{Code, Finding, Severity};
+use crate::base::finding::{Code, Finding};
 use crate::model::cluster::member::{ClusterId, Health, MemberId};
 use crate::model::cluster::observation::{LiveMember, Observation};
 use crate::model::evidence::hosts::{
-    EtcdProcessState, HostReport, MemberSite, MemberSites, RejectedClient, SiteProbeResult,
-    WalOwner,
+    HostReport, MemberSite, MemberSites, RejectedClient, SiteProbeResult, WalOwner,
 };
 use crate::model::evidence::recording::Evidence;
 use crate::model::evidence::settings_record::SettingsBase;
@@ -147,10 +146,7 @@ impl HostEvidence {
             || faults.iter().any(|(_, fault)| !fault.is_vague());
 
         let stopped = self.sites().stopped_api_servers().into_iter();
-        let mut risks: Vec<_> = stopped
-            .map(|it| Finding { severity: Severity::Error, ..it })
-            .chain(crash_loops)
-            .collect();
+        let mut risks: Vec<_> = stopped.map(Finding::into_error).chain(crash_loops).collect();
 
         // After a split, every host's remedy depends on which side the operator keeps.
         if let Some(split) = outage.split(&faults) {
@@ -175,7 +171,7 @@ impl HostEvidence {
         let mut incidents = Vec::from_iter(absent);
         incidents.extend(outage.incidents(faults));
         match replaced_ca {
-            Some(found) if is_ca_outage => incidents.insert(0, found.into_incident()),
+            Some(found) if is_ca_outage => incidents.insert(0, found),
             Some(found) => risks.insert(0, found.finding),
             None => {}
         }
@@ -240,7 +236,8 @@ impl HostEvidence {
     }
 }
 
-type HostFaults<'a> = Vec<(&'a DiagnosedHost<'a>, MemberFault)>;
+type HostFault<'a> = (&'a DiagnosedHost<'a>, MemberFault);
+type HostFaults<'a> = Vec<HostFault<'a>>;
 
 impl<'a> OutageContext<'a> {
     /// Decides which cluster the hosts should belong to, and which host has the reference data.
@@ -364,6 +361,16 @@ impl<'a> OutageContext<'a> {
         self.live.is_some_and(|live| live.standing().has_quorum())
     }
 
+    /// Returns the cluster id in the operator's file.
+    fn id_in_file(&self) -> Option<ClusterId> {
+        self.file.topology.cluster.id.filter(|_| self.file.exists)
+    }
+
+    /// Returns the cluster's id, if the operator's file has a different one.
+    fn id_to_write(&self) -> Option<ClusterId> {
+        self.cluster.filter(|id| self.id_in_file().is_some_and(|named| named != *id))
+    }
+
     /// Returns two lists: the members' own faults, and the faults of members that only wait for the others.
     fn faults(&'a self) -> (HostFaults<'a>, HostFaults<'a>) {
         let mut faults: Vec<_> =
@@ -396,14 +403,14 @@ impl<'a> OutageContext<'a> {
             return Some(difference);
         }
 
-        let Some((_, last)) = place.probed else {
+        if place.probed.is_none() {
             let is_silent = |it: &LiveMember| it.endpoint.is_none() && !it.is_heard_of();
             if !place.member.iter().any(is_silent) {
                 return None;
             }
             return Some(MemberFault::of_unread_host(place.site.facts().err()?));
-        };
-        if place.is_unstarted() && last.state != EtcdProcessState::Failed {
+        }
+        if place.is_unstarted() && !place.has_failed() {
             return None;
         }
 
@@ -475,9 +482,21 @@ impl<'a> OutageContext<'a> {
             other.site != place.site && other.runs() && (other.serves() || !self.has_quorum())
         };
         let peers = self.places.iter().filter(is_witness);
-        let peers = peers.filter_map(|other| Some((other.name.clone(), other.probed?.0))).collect();
+        let peers = peers.filter_map(|other| Some((other.name.clone(), other.facts()?))).collect();
         let (members, has_member_list) =
             (&self.members, self.live.is_some() || self.anchor.is_some());
         Some(MemberOnHost { topology, members, has_member_list, job, facts, last_start, peers })
     }
+}
+
+/// Groups values by their keys, in the order in which the keys first occur.
+fn grouped<K: PartialEq, V>(pairs: impl IntoIterator<Item = (K, V)>) -> Vec<(K, Vec<V>)> {
+    let mut groups = Vec::<(K, Vec<V>)>::new();
+    for (key, value) in pairs {
+        match groups.iter_mut().find(|(known, _)| *known == key) {
+            Some((_, values)) => values.push(value),
+            None => groups.push((key, vec![value])),
+        }
+    }
+    groups
 }

@@ -105,14 +105,14 @@ impl UnfinishedApply {
             return;
         }
 
-        let replaced = finding.help.remove(index).clone();
+        let replaced = finding.help.remove(index);
         finding.help.splice(index..index, replaced.preceded_by(first));
     }
 
     /// Whether the member that an incident calls by this name is brought back, or removed, by the unfinished apply.
     fn takes_care_of(&self, name: &Name) -> bool {
         let work = &self.work;
-        let site = work.sites.0.iter().find(|site| site.entry.as_ref() == Some(name));
+        let site = work.sites.of_entry(name);
         let is_meant = |member: &&LiveMember| match site {
             Some(site) => site.member_id == Some(member.id),
             None => member.name.as_ref() == Some(name),

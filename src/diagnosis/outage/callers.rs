@@ -36,7 +36,7 @@ impl OutageContext<'_> {
         called.dedup_by_key(|place| &place.name);
 
         let stop =
-            match called.first()?.probed?.0.supervisor.starter() {
+            match called.first()?.facts()?.supervisor.starter() {
                 Some(EtcdStarter::Manifest(file)) => Hint::default()
                     .run_on_host(shell_words::join(["sudo", "mv", &file, "/root/old-etcd.yaml"])),
                 Some(starter) => starter.how_to_disable(),
@@ -99,7 +99,7 @@ impl OutageContext<'_> {
 
     /// Whether an address is localhost, or belongs to a member's host.
     fn is_of_member(&self, address: &str) -> bool {
-        let machines = self.callers().filter_map(|(place, _)| Some(&place.probed?.0.machine));
+        let machines = self.callers().filter_map(|(place, _)| Some(&place.facts()?.machine));
         let on_hosts = machines.flat_map(|machine| machine.addresses.values().flatten().cloned());
         let listed = self.members.iter().flat_map(|it| &it.peer_urls).map(Url::canonical_host);
         is_localhost(address) || on_hosts.chain(listed).any(|own| own == address)

@@ -11,7 +11,7 @@ impl OutageContext<'_> {
     pub(super) fn report_crash_loops(&self, faults: &mut HostFaults<'_>) -> Vec<Finding> {
         let mut findings = Vec::new();
         for place in &self.places {
-            let Some((facts, _)) = place.probed else { continue };
+            let Some(facts) = place.facts() else { continue };
             let Some(crash_loop) = facts.crash_loop() else { continue };
 
             if let Some((_, fault)) = faults.iter_mut().find(|(other, _)| other.site == place.site)
@@ -31,8 +31,6 @@ impl OutageContext<'_> {
 }
 
 fn finding(place: &DiagnosedHost<'_>, supervisor: &Supervisor, crash_loop: CrashLoop) -> Finding {
-    let host = format!("`{}`", place.site.host);
-
     Code::CrashLoop
         .problem(format!("{} is in a crash loop", place.name))
         .detail(place.at_host(&crash_loop.to_string()))
@@ -41,7 +39,7 @@ fn finding(place: &DiagnosedHost<'_>, supervisor: &Supervisor, crash_loop: Crash
             HintTask::FixCause
                 .say("find the cause in its log")
                 .run_on_host(log_command(supervisor))
-                .at(host),
+                .at(place.host_as_code()),
         )
 }
 

@@ -142,7 +142,7 @@ impl RunningStart<'_> {
 
     /// The listeners of the process, or those in the file if the driver does not read its settings.
     fn listeners(&self, traffic: Traffic) -> Urls {
-        match self.facts.running().cloned().or_else(|| self.facts.settings()) {
+        match self.facts.settings_in_use() {
             Some(values) => urls(&values, &traffic.setting()),
             None => traffic.listeners_in_file(self.entry).clone(),
         }

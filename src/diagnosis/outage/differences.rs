@@ -2,7 +2,7 @@
 //! lacks for a recovery. None needs action, because the file and the hosts are ahead of the cluster before every
 //! change.
 
-use super::{DiagnosedHost, OutageContext};
+use super::{DiagnosedHost, OutageContext, grouped};
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintFlag, HintMembers, HintSubcommand};
 use crate::model::cluster::member::Name;
@@ -16,15 +16,10 @@ impl OutageContext<'_> {
     /// Returns one note for each difference, which the members that have it share. `may_restart` says that nothing more
     /// urgent was found, so that the notes may advise a restart.
     pub(super) fn differences(&self, may_restart: bool) -> Vec<Finding> {
-        let mut groups = Vec::<(HostDifference<'_>, Vec<Name>)>::new();
-        for place in &self.places {
-            for difference in self.differences_on(place) {
-                match groups.iter_mut().find(|(other, _)| *other == difference) {
-                    Some((_, names)) => names.push(place.name.clone()),
-                    None => groups.push((difference, vec![place.name.clone()])),
-                }
-            }
-        }
+        let groups = grouped(self.places.iter().flat_map(|place| {
+            let found = self.differences_on(place).into_iter();
+            found.map(|difference| (difference, place.name.clone()))
+        }));
 
         let is_settled = |live: &Observation| live.last_apply.iter().all(|last| last.finished);
         let may_restart = may_restart && self.live.is_some_and(is_settled);
@@ -55,7 +50,7 @@ impl OutageContext<'_> {
     /// Notes that a restart would change the member's version.
     pub(super) fn replaced_binary(place: &DiagnosedHost<'_>) -> Option<Finding> {
         let (installed, runs) =
-            (place.probed?.0.readiness.version?, place.member.as_ref()?.version?);
+            (place.facts()?.readiness.version?, place.member.as_ref()?.version?);
         let name = &place.name;
         let message = format!("{name} runs etcd {runs}, but its next start will run {installed}");
         (installed != runs).then(|| Code::InstalledVersionDiffers.warning(message))

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use super::place::names_of;
 use super::{DiagnosedHost, Incident, IncidentRemedy, OutageContext};
 use crate::base::finding::Code;
 use crate::base::help::{Hint, HintFlag, HintOrder, HintPremise, HintTask};
@@ -28,7 +29,7 @@ impl OutageContext<'_> {
     /// Returns an incident if no host has data, and the hosts show why etcd does not serve. Without such a cause, empty
     /// hosts may as well have lost their data.
     pub(super) fn unformed_cluster(&self) -> Option<Incident> {
-        let has_id = self.file.exists && self.file.topology.cluster.id.is_some();
+        let has_id = self.id_in_file().is_some();
         let mut read: Vec<_> = self.places.iter().filter(|it| it.probed.is_some()).collect();
         read.sort_by_key(|place| &place.site.host);
         if has_id || self.has_quorum() || !read.iter().all(|place| place.has_no_data()) {
@@ -92,9 +93,9 @@ impl OutageContext<'_> {
             }
         }
 
-        let names = listed(absent.iter().map(|place| &place.name));
+        let names = listed(names_of(&absent));
         let verb = if absent.len() == 1 { "has" } else { "have" };
-        let hosts = listed(absent.iter().map(|place| format!("`{}`", place.site.host)));
+        let hosts = listed(absent.iter().map(|place| place.host_as_code()));
         let start = HintTask::StartIfDown.say(format!("start etcd on {hosts}"));
         Some(faults.into_incident(format!("{names} {verb} never started"), &absent, start))
     }
@@ -110,8 +111,7 @@ impl OutageContext<'_> {
         }
 
         // A join fails anyway while there is no cluster.
-        let has_failed = place.probed.is_some_and(|(_, it)| it.state == EtcdProcessState::Failed);
-        if has_failed
+        if place.has_failed()
             && (self.has_quorum() || !initial.joins)
             && let Some(mut member) = self.on_host(place)
         {
@@ -126,7 +126,7 @@ impl OutageContext<'_> {
 fn waiting_founders(places: &[&DiagnosedHost<'_>]) -> Option<Incident> {
     let hosts_with = |state: EtcdProcessState| -> Vec<_> {
         let places = places.iter().filter(|it| it.probed.is_some_and(|it| it.1.state == state));
-        places.map(|place| format!("`{}`", place.site.host)).collect()
+        places.map(|place| place.host_as_code()).collect()
     };
     let (waiting, stopped) =
         (hosts_with(EtcdProcessState::Running), hosts_with(EtcdProcessState::Stopped));
@@ -149,7 +149,7 @@ impl FirstStartFaults {
         repairs: impl IntoIterator<Item = Hint>,
     ) {
         self.evidence.extend(evidence);
-        let host = format!("`{}`", place.site.host);
+        let host = place.host_as_code();
         for repair in repairs {
             match self.repairs.iter_mut().find(|(known, _)| *known == repair) {
                 Some((_, hosts)) => hosts.push(host.clone()),
@@ -203,14 +203,14 @@ impl FirstStartFaults {
         let has_failed_to_join = |place: &&DiagnosedHost<'_>| {
             place.site.owner().is_none()
                 && place.initial_cluster().is_some_and(|initial| initial.joins)
-                && place.probed.is_some_and(|(_, last)| last.state == EtcdProcessState::Failed)
+                && place.has_failed()
         };
         let joining: Vec<_> = places.iter().copied().filter(has_failed_to_join).collect();
         if joining.is_empty() {
             return;
         }
 
-        let hosts = listed(joining.iter().map(|place| format!("`{}`", place.site.host)));
+        let hosts = listed(joining.iter().map(|place| place.host_as_code()));
         let evidence = format!(
             "`ETCD_INITIAL_CLUSTER_STATE` is `existing` on {hosts}, but there is no cluster to join"
         );
@@ -263,27 +263,21 @@ impl FirstStartFaults {
         places: &[&DiagnosedHost<'_>],
         start: Hint,
     ) -> Incident {
-        let mut finding = Code::FirstStartFails.problem(message).details(self.evidence.clone());
+        let mut finding = Code::FirstStartFails.problem(message).details(self.evidence);
         let at_hosts = |(repair, hosts): (Hint, Vec<String>)| {
             if hosts.is_empty() { repair } else { repair.at(listed(hosts)) }
         };
         finding.help = self.repairs.into_iter().map(at_hosts).collect();
         finding.help.push(if finding.help.is_empty() { start } else { start.next() });
 
-        Incident {
-            members: places.iter().map(|place| place.name.clone()).collect(),
-            cause: FailureCause::Settings,
-            remedy: IncidentRemedy::Repair,
-            finding,
-            evidence: self.evidence,
-        }
+        Incident::new(names_of(places), FailureCause::Settings, IncidentRemedy::Repair, finding)
     }
 }
 
 impl DiagnosedHost<'_> {
     /// Returns the settings for a first start, if they list any member.
     fn initial_cluster(&self) -> Option<InitialCluster> {
-        let initial = InitialCluster::new(&self.probed?.0.settings()?);
+        let initial = InitialCluster::new(&self.facts()?.settings()?);
         (!initial.urls().is_empty()).then_some(initial)
     }
 

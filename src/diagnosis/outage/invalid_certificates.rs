@@ -50,11 +50,9 @@ impl<'a> OutageContext<'a> {
         let lines = self.expired_certificates().into_iter().chain(others.map(|it| describe(it)));
         let mut finding = Code::MemberUnhealthy.problem(message).details(lines);
         finding.help = hints(&plan);
-        let (cause, evidence) = (FailureCause::Certificates, finding.details.clone());
-        Some((
-            Incident { members, cause, remedy: IncidentRemedy::Repair, finding, evidence },
-            explained,
-        ))
+        let incident =
+            Incident::new(members, FailureCause::Certificates, IncidentRemedy::Repair, finding);
+        Some((incident, explained))
     }
 
     /// Warns of every expired certificate in the files that were read.
@@ -76,7 +74,7 @@ impl<'a> OutageContext<'a> {
     fn expired_certificates(&self) -> Vec<String> {
         let mut found = BTreeMap::<_, Vec<_>>::new();
         for place in &self.places {
-            let Some((facts, _)) = place.probed else { continue };
+            let Some(facts) = place.facts() else { continue };
             let files = facts.readiness.files.iter().filter_map(|(path, state)| match state {
                 FileState::Certificate(file) => Some((path, file)),
                 _ => None,

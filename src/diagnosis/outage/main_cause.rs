@@ -96,7 +96,8 @@ impl MemberOnHost<'_> {
         let evidence = format!(
             "process {pid} was started manually, outside of `{supervisor}`, and uses `{path}`"
         );
-        let fault = MemberFault::new(FailureCause::RunByHand, vec![self.at_host(&evidence)])
+        let fault = self
+            .fault_at_host(FailureCause::RunByHand, &evidence)
             .repaired_by(Hint::new("stop the process").run_on_host(format!("sudo kill {pid}")));
 
         let mut facts =
@@ -234,21 +235,15 @@ impl MemberOnHost<'_> {
             return None;
         };
 
-        let missing = self.at_host(&format!("`{manifest}` is missing"));
+        let missing =
+            || self.fault_at_host(FailureCause::Stopped, &format!("`{manifest}` is missing"));
         match (state, &self.facts.not_understood) {
-            (ManifestState::Parked, _) => {
-                Some(MemberFault::new(FailureCause::Stopped, vec![missing]))
-            }
-            (ManifestState::Absent, _) => Some(
-                MemberFault::new(FailureCause::Stopped, vec![missing])
-                    .repaired_by(PUT_MANIFEST_BACK),
-            ),
+            (ManifestState::Parked, _) => Some(missing()),
+            (ManifestState::Absent, _) => Some(missing().repaired_by(PUT_MANIFEST_BACK)),
             (ManifestState::Active, Some(unread)) => {
-                let evidence = self.at_host(&format!("`{}`: {}", unread.file, unread.why));
-                Some(
-                    MemberFault::new(FailureCause::Settings, vec![evidence])
-                        .repaired_by("correct that file"),
-                )
+                let evidence = format!("`{}`: {}", unread.file, unread.why);
+                let fault = self.fault_at_host(FailureCause::Settings, &evidence);
+                Some(fault.repaired_by("correct that file"))
             }
             (ManifestState::Active, None) => None,
         }
@@ -315,8 +310,8 @@ impl MemberOnHost<'_> {
                 _ => None,
             };
         if let Some(thaw) = thaw {
-            let evidence = self.at_host("its process is suspended, as by SIGSTOP or a pause");
-            let fault = MemberFault::new(FailureCause::Frozen, vec![evidence]);
+            let evidence = "its process is suspended, as by SIGSTOP or a pause";
+            let fault = self.fault_at_host(FailureCause::Frozen, evidence);
             return Some(fault.repaired_by(Hint::default().run_on_host(format!("sudo {thaw}"))));
         }
 
@@ -353,7 +348,7 @@ impl MemberOnHost<'_> {
         let OpenFiles { open, limit } = self.last_start.open_files?;
         let evidence =
             format!("etcd has {open} of {limit} files open, and accepts no new connections");
-        let fault = MemberFault::new(FailureCause::OpenFiles, vec![self.at_host(&evidence)]);
+        let fault = self.fault_at_host(FailureCause::OpenFiles, &evidence);
         lacks_files(open, limit).then(|| fault.repaired_by(clients_hint()).repaired_by(FILES_HELP))
     }
 
@@ -376,9 +371,9 @@ impl MemberOnHost<'_> {
                 && at_port().all(|own| own.scheme() != url.scheme())
             {
                 let evidence = format!("`{setting}` has `{own}`, but it is called at `{url}`");
-                let fault = MemberFault::new(FailureCause::Address, vec![self.at_host(&evidence)]);
+                let fault = self.fault_at_host(FailureCause::Address, &evidence);
                 // The side that has TLS is the one to keep.
-                return Some(fault.repaired_by(if url.scheme() == Some(Scheme::Https) {
+                return Some(fault.repaired_by(if url.is_https() {
                     "write `https` in that URL".to_owned()
                 } else if own_clients.contains(&url.with_scheme(Scheme::Https)) {
                     format!("write `https` in `{url}` in the topology file")
@@ -411,17 +406,16 @@ impl MemberOnHost<'_> {
             Some(url) => (url, "ETCD_LISTEN_PEER_URLS"),
             None => (for_clients.filter(is_unheard)?, "ETCD_LISTEN_CLIENT_URLS"),
         };
-        let evidence = self.at_host(&format!("etcd does not listen on `{url}`"));
-        let fault = MemberFault::new(FailureCause::Address, vec![evidence]);
+        let evidence = format!("etcd does not listen on `{url}`");
+        let fault = self.fault_at_host(FailureCause::Address, &evidence);
         Some(fault.repaired_by(Hint::new(format!("add that URL to `{setting}`")).on_host()))
     }
 
     /// Detects a peer URL that refuses the peers. Only valid if [`Self::listener_fault`] has found nothing.
     fn firewall_fault(&self) -> Option<MemberFault> {
         let url = self.refused_peer_url()?;
-        let evidence =
-            self.at_host(&format!("etcd listens on `{url}`, but its peers are refused there"));
-        let fault = MemberFault::new(FailureCause::Network, vec![evidence]);
+        let evidence = format!("etcd listens on `{url}`, but its peers are refused there");
+        let fault = self.fault_at_host(FailureCause::Network, &evidence);
         Some(fault.repaired_by("check the firewalls between the hosts"))
     }
 
@@ -506,9 +500,13 @@ impl MemberOnHost<'_> {
         }
 
         let evidence = format!("etcd {installed} is installed, and its peers run {needed}");
-        MemberFault::new(FailureCause::Program, vec![self.at_host(&evidence)]).repaired_by(
+        self.fault_at_host(FailureCause::Program, &evidence).repaired_by(
             HintTask::Install(needed.minor).say(format!("install etcd {needed} there")),
         )
+    }
+
+    fn fault_at_host(&self, cause: FailureCause, evidence: &str) -> MemberFault {
+        MemberFault::new(cause, vec![self.at_host(evidence)])
     }
 
     pub(super) fn at_host(&self, words: &str) -> Text {

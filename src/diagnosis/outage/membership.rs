@@ -11,7 +11,7 @@ use crate::model::cluster::member::{Health, MemberId, Name, Role};
 use crate::model::cluster::observation::LiveMember;
 use crate::model::etcd_config::{InitialCluster, SettingName, urls};
 use crate::model::evidence::default_ids;
-use crate::model::evidence::hosts::{DataDirectory, EtcdProcessState, HostFacts, WalOwner};
+use crate::model::evidence::hosts::{DataDirectory, HostFacts, WalOwner};
 use crate::plan::start_settings::CLUSTER_STATE;
 use crate::planner::host_readiness::start_obstacles::FailureCause;
 
@@ -19,7 +19,7 @@ impl OutageContext<'_> {
     /// Returns a fault if the member list, the host's settings and its data disagree. Returns `None` if they agree, or
     /// if the host has nothing to do with the cluster yet.
     pub(super) fn difference(&self, place: &DiagnosedHost<'_>) -> Option<MemberFault> {
-        let Some((facts, last)) = place.probed else { return self.never_reached(place) };
+        let Some(facts) = place.facts() else { return self.never_reached(place) };
         let mut fault = if let Some(fault) = self.foreign_data(place, facts) {
             fault
         } else if place.member.is_none() {
@@ -42,7 +42,7 @@ impl OutageContext<'_> {
             fault.evidence.extend(wrong);
         }
 
-        if !fault.has_foreign_data() && last.state == EtcdProcessState::Failed {
+        if !fault.has_foreign_data() && place.has_failed() {
             if is_explained {
                 fault.evidence.extend(place.describe_last_exit(fault.cause));
             } else {
@@ -130,10 +130,9 @@ impl OutageContext<'_> {
     /// Whether a member restarted on an empty disk during an outage, while other hosts may have writes. The members of
     /// a new cluster are empty too, but the file has no id for that cluster yet.
     fn has_begun_again(&self, place: &DiagnosedHost<'_>) -> bool {
-        let is_named = self.file.exists && self.file.topology.cluster.id.is_some();
         let may_have_writes = |other: &DiagnosedHost<'_>| match other.probed {
             Some(_) => other.site.history().is_some_and(|history| !history.has_no_write()),
-            None => is_named,
+            None => self.id_in_file().is_some(),
         };
         !self.has_quorum()
             && place.site.data().is_some_and(DataDirectory::is_blank)
@@ -207,16 +206,15 @@ impl OutageContext<'_> {
     pub(super) fn waiting_to_be_added(&self) -> impl Iterator<Item = (&DiagnosedHost<'_>, Text)> {
         self.places
             .iter()
-            .filter_map(|place| Some((place, self.unknown_address(place, place.probed?.0)?)))
+            .filter_map(|place| Some((place, self.unknown_address(place, place.facts()?)?)))
     }
 
     /// Returns a line of evidence if the host's etcd failed to join this cluster, and is not in the member list.
     fn unknown_address(&self, place: &DiagnosedHost<'_>, facts: &HostFacts) -> Option<Text> {
-        let has_failed = place.probed?.1.state == EtcdProcessState::Failed;
         let is_known = |url: &_| self.members.iter().any(|member| member.peer_urls.contains(url));
         let own = urls(&facts.settings()?, &SettingName::PEER_URLS);
         let is_for_us = first_members(facts).iter().any(is_known);
-        (has_failed && place.member.is_none() && facts.data.owner.is_none() && is_for_us)
+        (place.has_failed() && place.member.is_none() && facts.data.owner.is_none() && is_for_us)
             .then(|| place.at_host(&format!("etcd tries to join as `{own}`, which no member has")))
     }
 
@@ -224,7 +222,7 @@ impl OutageContext<'_> {
     pub(super) fn never_clustered(&self) -> Option<Finding> {
         let [member] = &self.members[..] else { return None };
         let place = self.places.iter().find(|place| place.serves())?;
-        let (facts, _) = place.probed?;
+        let facts = place.facts()?;
         let (own, _) = place.own_urls()?;
         let peers: Urls = first_members(facts)
             .into_iter()
@@ -252,16 +250,18 @@ impl OutageContext<'_> {
             return None;
         }
 
-        let hosts = self.places.iter().filter_map(|place| Some((place, place.probed?.0)));
+        let hosts = self.places.iter().filter_map(|place| Some((place, place.facts()?)));
         let mut named = hosts.flat_map(|(place, facts)| {
             first_members(facts).into_iter().map(move |url| (place, url))
         });
 
         let is_read = |url: &Url| {
             self.members.iter().any(|it| it.peer_urls.iter().any(|own| own.host() == url.host()))
-                || self.places.iter().filter_map(|it| it.probed).any(|(it, _)| {
-                    it.machine.addresses.values().flatten().any(|own| own == url.host())
-                })
+                || self
+                    .places
+                    .iter()
+                    .filter_map(DiagnosedHost::facts)
+                    .any(|it| it.machine.addresses.values().flatten().any(|own| own == url.host()))
         };
         let (place, url) = named.find(|(_, url)| !is_read(url))?;
 

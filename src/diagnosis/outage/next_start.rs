@@ -1,7 +1,7 @@
 //! Finds risks on the hosts of running members, such as a restart that would fail or a nearly full disk.
 
 use super::fault::because;
-use super::{DiagnosedHost, MemberOnHost, OutageContext};
+use super::{DiagnosedHost, MemberOnHost, OutageContext, grouped};
 use crate::base::amount::Size;
 use crate::base::finding::{Code, Finding, Severity};
 use crate::base::help::Hint;
@@ -55,9 +55,9 @@ impl OutageContext<'_> {
                     FailureCause::Network if has_closed_port => {}
                     FailureCause::Address if place.crash_loop().is_some() => {}
                     cause if cause != FailureCause::Unsupported && obstacle.is_certain() => {
-                        certain.push((&place.name, obstacle));
+                        certain.push((cause, (&place.name, obstacle)));
                     }
-                    _ => findings.push(Finding { severity: Severity::Warning, ..obstacle.finding }),
+                    _ => findings.push(obstacle.finding.into_warning()),
                 }
             }
 
@@ -67,9 +67,7 @@ impl OutageContext<'_> {
             }
         }
 
-        while let Some(cause) = certain.first().map(|(_, obstacle)| obstacle.cause) {
-            let mut alike: Vec<_> =
-                certain.extract_if(.., |(_, other)| other.cause == cause).collect();
+        for (cause, mut alike) in grouped(certain) {
             alike.dedup_by_key(|(name, _)| *name);
             let names = listed(alike.iter().map(|(name, _)| name));
             let message =
@@ -92,7 +90,7 @@ impl OutageContext<'_> {
 
     /// Checks the etcd version that the member would run after a restart.
     fn installed_version(&self, place: &DiagnosedHost<'_>) -> Option<StartObstacle> {
-        let (facts, _) = place.probed?;
+        let facts = place.facts()?;
         let member = place.member.as_ref()?;
         let finding =
             check_next_version(&place.site.host, facts, member, self.live?, self.file.topology)?;
@@ -113,7 +111,7 @@ impl OutageContext<'_> {
 
         let attempts = |to: &DiagnosedHost<'_>| -> Vec<&PeerReachability> {
             let url = to.member.as_ref().and_then(|member| member.client_urls.first());
-            let hosts = self.places.iter().filter_map(|from| Some(&from.probed?.0.readiness.reach));
+            let hosts = self.places.iter().filter_map(|from| Some(&from.facts()?.readiness.reach));
             hosts.filter_map(|reach| reach.get(url?.authority())).collect()
         };
         let is_open = |to: &DiagnosedHost<'_>| attempts(to).contains(&&PeerReachability::Connected);

@@ -28,7 +28,7 @@ impl OutageContext<'_> {
         let is_refused = |url: &Url| {
             let peers = self.places.iter().filter(|peer| peer.site != place.site);
             let mut attempts =
-                peers.filter_map(|it| it.probed?.0.readiness.reach.get(url.authority()));
+                peers.filter_map(|it| it.facts()?.readiness.reach.get(url.authority()));
             attempts.any(|how| *how == PeerReachability::Refused)
         };
         // The stored settings may not be loaded yet.
@@ -57,8 +57,7 @@ impl OutageContext<'_> {
         finding.help.clone_from(&fault.repairs);
         let correct = Hint::new("correct the member list; writes pause while it restarts")
             .run(HintSubcommand::Apply.with([HintFlag::AllowOutage]));
-        let correct = if finding.help.is_empty() { correct } else { correct.next() };
-        ProjectedCluster::new(self, &[(place, fault)]).offer(&mut finding, correct);
+        ProjectedCluster::new(self, &[(place, fault)]).offer_next(&mut finding, correct);
         Some(finding)
     }
 
@@ -127,14 +126,14 @@ fn likely_new_address<'a>(
 impl DiagnosedHost<'_> {
     /// Returns the advertised peer and client URLs in the host's settings.
     pub(super) fn own_urls(&self) -> Option<(Urls, Urls)> {
-        let settings = self.probed?.0.settings()?;
+        let settings = self.facts()?.settings()?;
         Some((urls(&settings, &SettingName::PEER_URLS), advertised_client_urls(&settings)))
     }
 
     /// If the host has lost the address on which its member listens, returns the peer and client URLs at its likely new
     /// address.
     pub(super) fn urls_at_new_address(&self) -> Option<(Urls, Urls)> {
-        let (facts, _) = self.probed?;
+        let facts = self.facts()?;
         let (peers, clients) = self.own_urls()?;
         let old = peers.first_host();
         let listeners = urls(&facts.settings()?, &SettingName::LISTEN_PEER_URLS);
@@ -164,7 +163,7 @@ impl DiagnosedHost<'_> {
     /// Detects a member whose peer listener has left the listed URL, for another scheme, port or address, although its
     /// host could still serve that URL.
     fn moved_listener(&self) -> Option<MemberFault> {
-        let (facts, _) = self.probed?;
+        let facts = self.facts()?;
         let member = self.member.as_ref()?;
         facts.data.owner.filter(|owner| owner.member == member.id)?;
         let listeners = urls(&facts.settings()?, &SettingName::LISTEN_PEER_URLS);
@@ -211,7 +210,7 @@ impl DiagnosedHost<'_> {
     /// This happens if `member update` had a typo or was skipped after an address change, and after a restore without
     /// flags, which lists the member at localhost.
     fn other_address(&self) -> Option<MemberFault> {
-        let (facts, _) = self.probed?;
+        let facts = self.facts()?;
         let member = self.member.as_ref()?;
         facts.data.owner.filter(|owner| owner.member == member.id)?;
         let ((own, clients), listed) = (self.own_urls()?, &member.peer_urls);

@@ -6,7 +6,7 @@ use crate::base::text::Text;
 use crate::model::cluster::member::{Health, Name, first_member};
 use crate::model::cluster::observation::{LiveMember, Observation};
 use crate::model::evidence::hosts::{
-    CrashLoop, HostFacts, HostReport, LastStart, MemberSite, UnpublishedMember,
+    CrashLoop, EtcdProcessState, HostFacts, HostReport, LastStart, MemberSite, UnpublishedMember,
 };
 use crate::model::topology::{DataPolicy, MemberSpec, Topology};
 use crate::plan::diff::pair::{as_member, fits};
@@ -92,12 +92,20 @@ impl<'a> DiagnosedHost<'a> {
         })
     }
 
+    pub(super) fn facts(&self) -> Option<&'a HostFacts> {
+        self.probed.map(|(facts, _)| facts)
+    }
+
+    pub(super) fn has_failed(&self) -> bool {
+        self.probed.is_some_and(|(_, last)| last.state == EtcdProcessState::Failed)
+    }
+
     pub(super) fn runs(&self) -> bool {
         self.probed.is_some_and(|(_, last)| !last.state.has_ended())
     }
 
     pub(super) fn crash_loop(&self) -> Option<CrashLoop> {
-        self.probed?.0.crash_loop()
+        self.facts()?.crash_loop()
     }
 
     pub(super) fn serves(&self) -> bool {
@@ -107,7 +115,7 @@ impl<'a> DiagnosedHost<'a> {
     /// Returns a hint to delete `force-new-cluster` if the host's settings have it. Any later start would drop the
     /// other members.
     pub(super) fn end_of_force(&self) -> Option<Hint> {
-        let (file, host) = (self.probed?.0.forced_in.as_ref()?, &self.site.host);
+        let (file, host) = (self.facts()?.forced_in.as_ref()?, &self.site.host);
         Some(
             HintTask::DeleteForceNewCluster
                 .say(format!("delete `force-new-cluster` from `{file}` on `{host}`"))
@@ -115,9 +123,17 @@ impl<'a> DiagnosedHost<'a> {
         )
     }
 
+    pub(super) fn host_as_code(&self) -> String {
+        format!("`{}`", self.site.host)
+    }
+
     pub(super) fn at_host(&self, words: &str) -> Text {
         format!("`{}`: {words}", self.site.host).into()
     }
+}
+
+pub(super) fn names_of(places: &[&DiagnosedHost<'_>]) -> Vec<Name> {
+    places.iter().map(|place| place.name.clone()).collect()
 }
 
 /// Finds an entry's member in the member list stored on `anchor`, or else derives it from the entry. Returns `None` if

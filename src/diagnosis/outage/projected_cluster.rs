@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::json;
 
-use super::{DiagnosedHost, MemberFault, OutageContext};
+use super::{DiagnosedHost, HostFault, MemberFault, OutageContext};
 use crate::base::finding::Finding;
 use crate::base::help::{Hint, HintCommand, HintTask};
 use crate::base::json::FORMAT_VERSION;
@@ -37,10 +37,7 @@ pub(super) struct ProjectedCluster {
 
 impl ProjectedCluster {
     /// Projects the state after the manual repairs on all hosts.
-    pub(super) fn new(
-        outage: &OutageContext<'_>,
-        faults: &[(&DiagnosedHost<'_>, MemberFault)],
-    ) -> Self {
+    pub(super) fn new(outage: &OutageContext<'_>, faults: &[HostFault<'_>]) -> Self {
         let mut topology = outage.file.topology.clone();
         topology.cluster.id = topology.cluster.id.and(outage.cluster);
         if !outage.file.exists {
@@ -254,6 +251,12 @@ impl ProjectedCluster {
         self.ask(|advisor| advisor.offer(finding, hint, &self.settled));
     }
 
+    /// Like [`Self::offer`], but makes the hint the next step of the finding's remedy.
+    pub(super) fn offer_next(&self, finding: &mut Finding, hint: Hint) {
+        let hint = if finding.help.is_empty() { hint } else { hint.next() };
+        self.offer(finding, hint);
+    }
+
     /// Calls `question` with a `HintChecker` for the projected state.
     fn ask<T>(&self, question: impl FnOnce(HintChecker<'_>) -> T) -> T {
         let Self { file, live, hosts, damaged, .. } = self;
@@ -396,7 +399,7 @@ fn new_entry(
     member: &LiveMember,
     place: Option<&DiagnosedHost<'_>>,
 ) -> MemberSpec {
-    let settings = &place.and_then(|place| place.probed?.0.settings()).unwrap_or_default();
+    let settings = &place.and_then(|place| place.facts()?.settings()).unwrap_or_default();
     let unpublished = UnpublishedMember { member, listed: &outage.members, settings };
     let published = Some(member.client_urls.clone()).filter(|urls| !urls.is_empty());
     let name = member.name.clone().or_else(|| unpublished.name_on_host());

@@ -7,7 +7,7 @@ mod last_resort;
 use serde::Serialize;
 
 use super::projected_cluster::ProjectedCluster;
-use super::{DiagnosedHost, MemberFault, OutageContext};
+use super::{DiagnosedHost, HostFault, MemberFault, OutageContext, grouped};
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{HOW_TO_REPORT, Hint, HintFlag, HintPremise, HintTask};
 use crate::base::text::{Text, listed};
@@ -30,6 +30,18 @@ pub struct Incident {
     /// The details of the finding that describe the fault, and not its remedy.
     #[serde(skip)]
     pub evidence: Vec<Text>,
+}
+
+impl Incident {
+    /// Creates an incident whose evidence is all the details that its finding has so far.
+    pub(super) fn new(
+        members: Vec<Name>,
+        cause: FailureCause,
+        remedy: IncidentRemedy,
+        finding: Finding,
+    ) -> Self {
+        Self { members, cause, remedy, evidence: finding.details.clone(), finding }
+    }
 }
 
 /// The kinds of remedy, in the order in which the operator can follow them.
@@ -56,12 +68,10 @@ enum QuorumRemedy {
     Recovery,
 }
 
-pub(super) type HostFaultSlice<'a> = [(&'a DiagnosedHost<'a>, MemberFault)];
-
 /// Plans the remedies for the faults of an outage.
 pub(super) struct RemedyPlanner<'a> {
     outage: &'a OutageContext<'a>,
-    all: &'a HostFaultSlice<'a>,
+    all: &'a [HostFault<'a>],
     projected: ProjectedCluster,
     way_back: QuorumRemedy,
     /// The edits that the topology file needs before any command is run.
@@ -69,7 +79,7 @@ pub(super) struct RemedyPlanner<'a> {
 }
 
 impl<'a> RemedyPlanner<'a> {
-    pub(super) fn new(outage: &'a OutageContext<'a>, all: &'a HostFaultSlice<'a>) -> Self {
+    pub(super) fn new(outage: &'a OutageContext<'a>, all: &'a [HostFault<'a>]) -> Self {
         let mut projected = ProjectedCluster::new(outage, all);
         let mut edits = projected.add_entries_of_members(outage);
         edits.extend(projected.allow_even_voters(outage));
@@ -118,9 +128,7 @@ impl<'a> RemedyPlanner<'a> {
             self.move_stops_forward(&mut all);
             self.add_return_to_unfinished_change(&mut all);
             // The commands were planned for the cluster on the disks.
-            if self.outage.file.exists
-                && let Some(id) = self.outage.cluster
-                && self.outage.file.topology.cluster.id.is_some_and(|named| named != id)
+            if let Some(id) = self.outage.id_to_write()
                 && let Some(first) = all.first_mut()
             {
                 first.finding.help.insert(0, id.hint_after_recovery());
@@ -163,7 +171,7 @@ impl<'a> RemedyPlanner<'a> {
         );
 
         let unread = self.outage.places.iter().filter(|place| place.probed.is_none());
-        let hosts: Vec<_> = unread.map(|place| format!("`{}`", place.site.host)).collect();
+        let hosts: Vec<_> = unread.map(DiagnosedHost::host_as_code).collect();
         if !hosts.is_empty() {
             finding
                 .details
@@ -181,22 +189,15 @@ impl<'a> RemedyPlanner<'a> {
     }
 
     /// Groups the faults by cause and remedy, in the order in which to follow the remedies.
-    fn groups(&self) -> Vec<Vec<(&'a DiagnosedHost<'a>, MemberFault)>> {
-        let mut groups = Vec::<Vec<_>>::new();
-        let kind = |(place, fault): &(&DiagnosedHost<'_>, MemberFault)| {
+    fn groups(&self) -> Vec<Vec<HostFault<'a>>> {
+        let kind = |(place, fault): &HostFault<'_>| {
             (self.remedy(place, fault), fault.cause, fault.runs, place.member.is_some())
         };
-        for one in self.all {
-            match groups.iter_mut().find(|group| group.iter().any(|it| kind(it) == kind(one))) {
-                Some(group) => group.push(one.clone()),
-                None => groups.push(vec![one.clone()]),
-            }
-        }
+        let by_kind = grouped(self.all.iter().map(|one| (kind(one), one.clone())));
+        let mut groups: Vec<_> = by_kind.into_iter().map(|(_, group)| group).collect();
 
         // The last change of members has the command, which must not depend on a host that may come back.
-        let order = |one: &(&DiagnosedHost<'_>, MemberFault)| {
-            (changes(one) && one.0.probed.is_some(), kind(one).0)
-        };
+        let order = |one: &HostFault<'_>| (changes(one) && one.0.probed.is_some(), kind(one).0);
         groups.sort_by_key(|group| group.first().map(order));
         groups
     }
@@ -223,7 +224,7 @@ impl<'a> RemedyPlanner<'a> {
     }
 
     /// Builds the incident for a group of faults, with merged evidence but without hints.
-    fn described(&self, group: &HostFaultSlice<'_>) -> Option<Incident> {
+    fn described(&self, group: &[HostFault<'_>]) -> Option<Incident> {
         let (place, first) = group.first()?;
         let members: Vec<_> = group.iter().map(|(place, _)| place.name.clone()).collect();
         let mut finding = Code::MemberUnhealthy.problem(first.headline(&members));
@@ -270,14 +271,7 @@ impl<'a> RemedyPlanner<'a> {
             place.at_host("that data may have acknowledged writes that this cluster lacks")
         }));
 
-        let evidence = finding.details.clone();
-        Some(Incident {
-            members,
-            cause: first.cause,
-            evidence,
-            remedy: self.remedy(place, first),
-            finding,
-        })
+        Some(Incident::new(members, first.cause, self.remedy(place, first), finding))
     }
 
     fn remedy(&self, place: &DiagnosedHost<'_>, fault: &MemberFault) -> IncidentRemedy {
@@ -312,19 +306,19 @@ impl<'a> RemedyPlanner<'a> {
     }
 
     /// Whether starting these members would bring the quorum back.
-    fn can_start(&self, members: &[&(&DiagnosedHost<'_>, MemberFault)]) -> bool {
+    fn can_start(&self, members: &[&HostFault<'_>]) -> bool {
         let is_of_recovery = |it: &Finding| it.is_any_of(Code::RECOVERY_REFUSALS);
         let obstacles = || self.projected.obstacles(&apply(HintFlag::Restart, members));
         !members.is_empty() && !obstacles().iter().any(is_of_recovery)
     }
 
-    fn startable(&self) -> impl Iterator<Item = &'a (&'a DiagnosedHost<'a>, MemberFault)> {
+    fn startable(&self) -> impl Iterator<Item = &'a HostFault<'a>> {
         self.all.iter().filter(|(place, fault)| !fault.runs && can_come_back(place, fault))
     }
 }
 
 /// Whether a host's fault needs a member to be added or removed, as in a join or a replacement.
-fn changes((place, fault): &(&DiagnosedHost<'_>, MemberFault)) -> bool {
+fn changes((place, fault): &HostFault<'_>) -> bool {
     !fault.runs && !can_come_back(place, fault) && fault.cause != FailureCause::OtherAddress
 }
 

@@ -1,23 +1,18 @@
 //! Diagnoses members whose CA and certificates were replaced while they ran. They show the new certificates at once,
 //! but trust the old CA until they restart. Open connections keep working, so the cluster may look healthy.
 
-use super::{DiagnosedHost, HostFaults, Incident, IncidentRemedy, OutageContext};
-use crate::base::finding::{Code, Finding};
+use super::place::names_of;
+use super::{DiagnosedHost, HostFaults, Incident, IncidentRemedy, OutageContext, grouped};
+use crate::base::finding::Code;
 use crate::base::help::Hint;
 use crate::base::text::listed;
 use crate::model::evidence::hosts::UntrustedAuthority;
 use crate::planner::host_readiness::start_obstacles::FailureCause;
 
-/// The members that only need a restart to trust the CA on their hosts.
-pub(super) struct ReplacedCa<'a> {
-    pub places: Vec<&'a DiagnosedHost<'a>>,
-    pub finding: Finding,
-}
-
 impl<'a> OutageContext<'a> {
-    /// Finds the members with a replaced CA. Those that have another established fault are left out, because a restart
-    /// is not their remedy.
-    pub(super) fn replaced_ca(&'a self, faults: &HostFaults<'_>) -> Option<ReplacedCa<'a>> {
+    /// Returns an incident for the members that only need a restart to trust the CA on their hosts. Those that have
+    /// another established fault are left out, because a restart is not their remedy.
+    pub(super) fn replaced_ca(&'a self, faults: &HostFaults<'_>) -> Option<Incident> {
         let has_fault = |place: &DiagnosedHost<'_>| {
             faults.iter().any(|(other, fault)| other.site == place.site && !fault.is_vague())
         };
@@ -25,11 +20,13 @@ impl<'a> OutageContext<'a> {
         let (places, authorities): (Vec<_>, Vec<_>) =
             found.filter_map(|place| Some((place, self.untrusted_authority(place)?))).unzip();
 
-        let (names, they) = match places.as_slice() {
-            [] => return None,
-            [one] => (one.name.to_string(), "it"),
-            all => (listed(all.iter().map(|place| &place.name)), "they"),
+        let members = names_of(&places);
+        let they = match members.len() {
+            0 => return None,
+            1 => "it",
+            _ => "they",
         };
+        let names = listed(&members);
         let mut finding = Code::FileNotLoaded
             .problem(format!("the CA file of {names} was replaced after {they} started"));
         for UntrustedAuthority { path, name } in authorities {
@@ -49,7 +46,8 @@ impl<'a> OutageContext<'a> {
         finding.help.extend(self.restart_hints(&places));
         let way_back = Hint::alternative("to avoid a restart")
             .say("put the old CA and its certificates back on all hosts");
-        Some(ReplacedCa { places, finding: finding.help(way_back) })
+        let finding = finding.help(way_back);
+        Some(Incident::new(members, FailureCause::Certificates, IncidentRemedy::Repair, finding))
     }
 
     /// Returns the CA that the member on a host must trust, but has not loaded.
@@ -65,15 +63,10 @@ impl<'a> OutageContext<'a> {
     /// Returns the manual restarts, one hint for each distinct command. `apply` would wait for the first member, which
     /// the others reject until they have restarted too.
     fn restart_hints(&self, places: &[&DiagnosedHost<'a>]) -> Vec<Hint> {
-        let mut hosts = Vec::<(Option<String>, Vec<String>)>::new();
-        for place in places {
-            let command = place.probed.and_then(|(facts, _)| facts.supervisor.restart_command());
-            let host = format!("`{}`", place.site.host);
-            match hosts.iter_mut().find(|(other, _)| *other == command) {
-                Some((_, alike)) => alike.push(host),
-                None => hosts.push((command, vec![host])),
-            }
-        }
+        let hosts = grouped(places.iter().map(|place| {
+            let command = place.facts().and_then(|facts| facts.supervisor.restart_command());
+            (command, place.host_as_code())
+        }));
 
         let members = places.iter().filter_map(|place| self.on_host(place));
         let is_blocked = members.flat_map(|member| member.certain_obstacles()).next().is_some();
@@ -117,18 +110,6 @@ pub(super) fn name_changed_ca(faults: &mut HostFaults<'_>) {
             let undo = Hint::when("if that change was a mistake")
                 .say("put the previous CA file and certificates back before any restart");
             fault.repairs.insert(0, undo);
-        }
-    }
-}
-
-impl ReplacedCa<'_> {
-    pub(super) fn into_incident(self) -> Incident {
-        Incident {
-            members: self.places.iter().map(|place| place.name.clone()).collect(),
-            cause: FailureCause::Certificates,
-            remedy: IncidentRemedy::Repair,
-            evidence: self.finding.details.clone(),
-            finding: self.finding,
         }
     }
 }

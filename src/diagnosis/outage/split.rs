@@ -2,8 +2,9 @@
 //!
 //! Only the operator can choose, so each side gets the remedies that would apply if it were the cluster.
 
-use super::remedy::{HostFaultSlice, IncidentRemedy, RemedyPlanner};
-use super::{DiagnosedHost, Incident, MemberFault, OutageContext};
+use super::place::names_of;
+use super::remedy::{IncidentRemedy, RemedyPlanner};
+use super::{DiagnosedHost, HostFault, Incident, OutageContext};
 use crate::base::finding::{Code, Finding};
 use crate::base::help::{Hint, HintOrder, HintPremise};
 use crate::base::text::listed;
@@ -20,9 +21,9 @@ struct SplitSide<'a> {
 impl<'a> OutageContext<'a> {
     /// Returns an incident that asks the operator to choose a side, if a member's data may have writes that the cluster
     /// lacks.
-    pub(super) fn split(&'a self, faults: &HostFaultSlice<'a>) -> Option<Incident> {
+    pub(super) fn split(&'a self, faults: &[HostFault<'a>]) -> Option<Incident> {
         // Neither a copy nor the data of some other cluster on a spare host can go on as this cluster.
-        let was_member = |(place, fault): &&(&DiagnosedHost<'_>, MemberFault)| {
+        let was_member = |(place, fault): &&HostFault<'_>| {
             let cluster = place.site.owner().map(|owner| owner.cluster);
             fault.has_foreign_data()
                 && fault.cause != FailureCause::CopiedData
@@ -54,7 +55,7 @@ impl<'a> OutageContext<'a> {
         );
 
         let forced = self.places.iter().filter_map(|place| {
-            let file = place.probed?.0.forced_in.as_ref()?;
+            let file = place.facts()?.forced_in.as_ref()?;
             Some(place.at_host(&format!("`force-new-cluster` is set in `{file}`")))
         });
         let evidence = strangers.iter().filter_map(|(_, fault)| fault.evidence.first().cloned());
@@ -91,13 +92,7 @@ impl<'a> OutageContext<'a> {
             finding.help.extend(help);
         }
 
-        Some(Incident {
-            members,
-            cause: FailureCause::Split,
-            remedy: IncidentRemedy::Choose,
-            evidence: finding.details.clone(),
-            finding,
-        })
+        Some(Incident::new(members, FailureCause::Split, IncidentRemedy::Choose, finding))
     }
 
     /// Whether a host's data has diverged from the cluster's, and may have writes that the cluster lacks.
@@ -138,7 +133,7 @@ impl<'a> OutageContext<'a> {
 
     /// Plans the remedies that keep one side's data. The returned finding only carries the hints, and details about
     /// their obstacles.
-    fn way_to_keep(&'a self, side: &SplitSide<'a>, faults: &HostFaultSlice<'a>) -> Finding {
+    fn way_to_keep(&'a self, side: &SplitSide<'a>, faults: &[HostFault<'a>]) -> Finding {
         let newest = side.sites().into_iter().max_by_key(|it| it.history().map(|it| it.revision));
         let other = match newest {
             Some(anchor) if !side.is_ours => Some(self.as_seen_from(anchor)),
@@ -153,12 +148,7 @@ impl<'a> OutageContext<'a> {
 
         let mut preparations: Vec<_> =
             outage.places.iter().filter_map(DiagnosedHost::end_of_force).collect();
-        if self.file.exists
-            && let Some(id) = outage.cluster
-            && self.file.topology.cluster.id.is_some_and(|named| named != id)
-        {
-            preparations.push(id.written_by(Hint::default()));
-        }
+        preparations.extend(outage.id_to_write().map(|id| id.written_by(Hint::default())));
 
         preparations.retain(|help| !way.help.contains(help));
         way.help.splice(0..0, preparations);
@@ -168,7 +158,7 @@ impl<'a> OutageContext<'a> {
 
 impl SplitSide<'_> {
     fn names(&self) -> Vec<Name> {
-        self.places.iter().map(|place| place.name.clone()).collect()
+        names_of(&self.places)
     }
 
     fn sites(&self) -> Vec<&MemberSite> {

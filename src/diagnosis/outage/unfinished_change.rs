@@ -1,7 +1,7 @@
 //! The faults that are part of an unfinished change of members. The unfinished apply has their remedy.
 
 use super::remedy::RemedyPlanner;
-use super::{DiagnosedHost, HostFaults, Incident, IncidentRemedy, MemberFault, OutageContext};
+use super::{DiagnosedHost, HostFault, HostFaults, Incident, IncidentRemedy, OutageContext};
 use crate::base::help::{Hint, HintOrder, HintStep};
 use crate::model::record::intent::Intent;
 use crate::model::record::member_list_change::MemberListChange;
@@ -25,7 +25,7 @@ impl<'a> OutageContext<'a> {
         let leaving: Vec<_> = faults.extract_if(.., |(it, _)| self.leaves(it, &change)).collect();
         let joining: Vec<_> = faults.extract_if(.., |(it, _)| self.joins(it, &change)).collect();
 
-        let plan = |faults: &[(&DiagnosedHost<'_>, MemberFault)]| {
+        let plan = |faults: &[HostFault<'_>]| {
             if faults.is_empty() {
                 Vec::new()
             } else {

@@ -31,7 +31,7 @@ impl OutageContext<'_> {
         let message = format!("an unused data directory of {names} has writes the cluster lacks");
         let revision = current.map_or_default(|it| format!(", at revision {it}"));
         let used = format!("etcd runs on `{}/member`{revision}", source.site.data()?.path);
-        let host = format!("`{}`", source.site.host);
+        let host = source.host_as_code();
         let database = shell_words::join([format!("{}/snap/db", newest.path)]);
         let copy = format!("sudo install -m 600 -o $(id -u) {database} {COPY}");
         let restore =
@@ -56,16 +56,10 @@ impl OutageContext<'_> {
             let rename = step.run_on_host(format!("sudo mv -T --backup=numbered {paths}"));
             finding = finding
                 .detail(place.at_host(&(line + &when.unwrap_or_default())))
-                .help(rename.say("rename it").at(format!("`{}`", place.site.host)));
+                .help(rename.say("rename it").at(place.host_as_code()));
             step = Hint::default().next();
         }
 
-        Some(Incident {
-            members,
-            cause: FailureCause::UnusedData,
-            remedy: IncidentRemedy::Choose,
-            evidence: finding.details.clone(),
-            finding,
-        })
+        Some(Incident::new(members, FailureCause::UnusedData, IncidentRemedy::Choose, finding))
     }
 }

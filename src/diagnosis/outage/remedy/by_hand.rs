@@ -1,18 +1,17 @@
 //! The part of a remedy that the operator does on the hosts.
 
-use super::HostFaultSlice;
 use crate::base::help::Hint;
-use crate::diagnosis::outage::{DiagnosedHost, MemberFault};
+use crate::diagnosis::outage::{DiagnosedHost, HostFault, MemberFault};
 use crate::model::evidence::hosts::EtcdStarter;
 use crate::planner::host_readiness::start_obstacles::{FailureCause, ways_to_find_data};
 
 /// Returns the hints for the manual work that the faults need, without duplicates. Each command names its host.
-pub(super) fn by_hand(faults: &HostFaultSlice<'_>) -> Vec<Hint> {
+pub(super) fn by_hand(faults: &[HostFault<'_>]) -> Vec<Hint> {
     let mut helps = Vec::new();
     for (place, fault) in faults {
         let own = [look_first(place, fault), keep_down(place, fault), fault.repairs.clone()];
         for help in own.into_iter().flatten().chain(place.end_of_force()) {
-            let help = help.at(format!("`{}`", place.site.host));
+            let help = help.at(place.host_as_code());
             helps.extend(Some(help).filter(|help| !helps.contains(help)));
         }
     }

@@ -4,7 +4,7 @@
 use std::slice;
 
 use super::by_hand::by_hand;
-use super::{HostFaultSlice, QuorumRemedy, RemedyPlanner, can_come_back, changes};
+use super::{QuorumRemedy, RemedyPlanner, can_come_back, changes};
 use crate::base::finding::Finding;
 use crate::base::help::{
     Hint, HintCommand, HintFlag, HintMembers, HintPremise, HintSubcommand, HintTask,
@@ -12,7 +12,7 @@ use crate::base::help::{
 use crate::base::text::{Text, listed};
 use crate::base::url::Scheme;
 use crate::diagnosis::outage::projected_cluster::ProjectedCluster;
-use crate::diagnosis::outage::{DiagnosedHost, MemberFault};
+use crate::diagnosis::outage::{DiagnosedHost, HostFault, MemberFault};
 use crate::model::cluster::member::Name;
 use crate::model::evidence::certificates::AFTER_THE_CA;
 use crate::model::topology::DataPolicy;
@@ -22,7 +22,7 @@ const BELOW: &str = "the last command below";
 
 impl RemedyPlanner<'_> {
     /// Adds hints with the file edits and etcdplan commands that resolve an incident.
-    pub(super) fn add_commands(&self, finding: &mut Finding, group: &HostFaultSlice<'_>) {
+    pub(super) fn add_commands(&self, finding: &mut Finding, group: &[HostFault<'_>]) {
         let Some((place, first)) = group.first() else { return };
         let members = &group.iter().collect::<Vec<_>>();
         let them = self.them(members);
@@ -35,7 +35,7 @@ impl RemedyPlanner<'_> {
             finding.help.iter().any(|hint| self.edits.iter().any(|edit| edit.words == hint.words));
         if !is_edited {
             for edit in &self.edits {
-                then(finding, &later, edit.clone());
+                later.offer_next(finding, edit.clone());
             }
         }
 
@@ -45,7 +45,7 @@ impl RemedyPlanner<'_> {
             QuorumRemedy::Starts if can_come_back(place, first) => self.add_starts(finding, first),
             _ if can_come_back(place, first) => {
                 // The command applies the file, which must not remove a member that another remedy lets join.
-                let joins = |(it, _): &&(&DiagnosedHost<'_>, MemberFault)| {
+                let joins = |(it, _): &&HostFault<'_>| {
                     it.probed.is_some()
                         && it.is_unstarted()
                         && !self.is_leaving(it)
@@ -53,26 +53,19 @@ impl RemedyPlanner<'_> {
                 };
                 let kept = group.iter().chain(self.all.iter().filter(joins));
                 self.add_entries(finding, &mut later, kept.map(|(place, _)| *place));
-                then(
-                    finding,
-                    &later,
-                    once_serving(is_serving, &format!("start {them}"))
-                        .run(apply(HintFlag::Restart, members)),
-                );
+                let start = once_serving(is_serving, &format!("start {them}"));
+                later.offer_next(finding, start.run(apply(HintFlag::Restart, members)));
             }
             _ if first.cause == FailureCause::OtherAddress => {
-                then(
-                    finding,
-                    &later,
-                    once_serving(is_serving, "correct the member list").run(HintSubcommand::Apply),
-                );
+                let correct = once_serving(is_serving, "correct the member list");
+                later.offer_next(finding, correct.run(HintSubcommand::Apply));
             }
             _ if group.iter().all(|(place, _)| self.is_leaving(place)) => {
                 let words = format!(
                     "leave {them} down: the unfinished apply removes {}",
                     self::them(group)
                 );
-                then(finding, &later, Hint::new(words));
+                later.offer_next(finding, Hint::new(words));
             }
             _ if place.probed.is_none() && place.is_unstarted() => {
                 finding.help.push(
@@ -131,7 +124,7 @@ impl RemedyPlanner<'_> {
         &self,
         finding: &mut Finding,
         later: &ProjectedCluster,
-        group: &HostFaultSlice<'_>,
+        group: &[HostFault<'_>],
         is_serving: bool,
     ) {
         let is_last = self.is_last_change(group);
@@ -163,9 +156,9 @@ impl RemedyPlanner<'_> {
             let one = if group.len() == 1 { "it" } else { "one" };
             let hint = HintPremise::HostStaysOff
                 .say(format!("power on {hosts}; if {one} is gone permanently, {words}"));
-            return then(finding, later, finish(hint));
+            return later.offer_next(finding, finish(hint));
         }
-        then(finding, later, HintPremise::Later.say("run this command again"));
+        later.offer_next(finding, HintPremise::Later.say("run this command again"));
         let verb = if group.len() == 1 { "is" } else { "are" };
         later.offer(
             finding,
@@ -183,12 +176,12 @@ impl RemedyPlanner<'_> {
         &self,
         finding: &mut Finding,
         later: &mut ProjectedCluster,
-        group: &HostFaultSlice<'_>,
+        group: &[HostFault<'_>],
         step: Hint,
     ) {
         if !self.is_last_change(group) {
             let words = format!("{}, with {BELOW}", step.text().as_str());
-            return then(finding, later, step.say(words).asks(HintTask::Defer));
+            return later.offer_next(finding, step.say(words).asks(HintTask::Defer));
         }
 
         let mut all: Vec<_> = self.all.iter().filter(|one| self.needs_change(one)).collect();
@@ -198,7 +191,7 @@ impl RemedyPlanner<'_> {
             later.add_entry(self.outage, place);
         }
 
-        then(finding, later, step.run(apply(HintFlag::Replace, &all)));
+        later.offer_next(finding, step.run(apply(HintFlag::Replace, &all)));
     }
 
     /// Returns a hint to power on each unreachable host whose entry is not yet a member. The next `apply` would try to
@@ -222,12 +215,12 @@ impl RemedyPlanner<'_> {
     }
 
     /// Whether a fault needs a membership change that no unfinished apply makes.
-    fn needs_change(&self, one: &(&DiagnosedHost<'_>, MemberFault)) -> bool {
+    fn needs_change(&self, one: &HostFault<'_>) -> bool {
         changes(one) && !self.is_leaving(one.0)
     }
 
     /// Whether no later group needs a membership change.
-    fn is_last_change(&self, group: &HostFaultSlice<'_>) -> bool {
+    fn is_last_change(&self, group: &[HostFault<'_>]) -> bool {
         let last = self.groups().into_iter().flatten().rfind(|one| self.needs_change(one));
         last.is_none_or(|(last, _)| group.iter().any(|(place, _)| place.site == last.site))
     }
@@ -243,7 +236,7 @@ impl RemedyPlanner<'_> {
 
     /// Adds a hint to restart running members whose fault may need it. A restart that the planner refuses is left out
     /// silently, because the repair may be enough.
-    fn add_restart(&self, finding: &mut Finding, group: &HostFaultSlice<'_>) {
+    fn add_restart(&self, finding: &mut Finding, group: &[HostFault<'_>]) {
         let restart = apply(HintFlag::Restart, &group.iter().collect::<Vec<_>>());
         let help = match self.way_back {
             _ if group.iter().all(|(_, it)| {
@@ -267,7 +260,7 @@ impl RemedyPlanner<'_> {
         };
 
         if help.command().is_none_or(|restart| self.projected.obstacles(restart).is_empty()) {
-            then(finding, &self.projected, help);
+            self.projected.offer_next(finding, help);
         }
     }
 
@@ -290,10 +283,10 @@ impl RemedyPlanner<'_> {
         if first.repairs.is_empty()
             && self.projected.obstacles(&apply(HintFlag::Restart, &ready)).is_empty()
         {
-            return then(finding, &self.projected, help(&ready));
+            return self.projected.offer_next(finding, help(&ready));
         }
 
-        let is_told = |one: &(&DiagnosedHost<'_>, MemberFault)| {
+        let is_told = |one: &HostFault<'_>| {
             by_hand(slice::from_ref(one)).iter().all(|help| finding.help.contains(help))
         };
         let waits_for = unrepaired.iter().filter(|one| !is_told(one));
@@ -303,7 +296,7 @@ impl RemedyPlanner<'_> {
             all.conditions.push(format!("after the repair of {}", listed(&names)));
             all.premises.push(HintPremise::AfterRepairOf(names));
         }
-        then(finding, &self.projected, all);
+        self.projected.offer_next(finding, all);
     }
 
     fn add_recovery(&self, finding: &mut Finding, first: &MemberFault) {
@@ -314,11 +307,8 @@ impl RemedyPlanner<'_> {
         if self.projected.obstacles(&HintSubcommand::Recover.into()).is_empty()
             && !first.cause.is_of_unread_host()
         {
-            return then(
-                finding,
-                &self.projected,
-                Hint::new("plan the recovery").run(HintSubcommand::Recover),
-            );
+            let hint = Hint::new("plan the recovery").run(HintSubcommand::Recover);
+            return self.projected.offer_next(finding, hint);
         }
 
         let command =
@@ -328,7 +318,7 @@ impl RemedyPlanner<'_> {
         if unread.is_empty() {
             finding.details.extend(self.members_outside_the_file());
             let hint = Hint::new("recover without the members whose data was not found");
-            return then(finding, &self.projected, hint.run(command));
+            return self.projected.offer_next(finding, hint.run(command));
         }
 
         if matches!(first.cause, FailureCause::ChangedHostKey | FailureCause::UnreadHost) {
@@ -368,8 +358,8 @@ impl RemedyPlanner<'_> {
     }
 
     /// Offers to cancel an unfinished join, because a member that was added by mistake can be removed without loss.
-    pub(super) fn add_way_back_from_join(&self, finding: &mut Finding, group: &HostFaultSlice<'_>) {
-        let is_new = |(place, fault): &(&DiagnosedHost<'_>, MemberFault)| {
+    pub(super) fn add_way_back_from_join(&self, finding: &mut Finding, group: &[HostFault<'_>]) {
+        let is_new = |(place, fault): &HostFault<'_>| {
             place.probed.is_some()
                 && matches!(fault.cause, FailureCause::NotJoined | FailureCause::OwnCluster)
                 && !self.would_join_without_tls(place)
@@ -381,7 +371,7 @@ impl RemedyPlanner<'_> {
 
     /// Offers a salvage and a restore if a host's data may have writes that no other host has. That data cannot run as
     /// the cluster, so only a restore keeps them.
-    pub(super) fn add_way_to_lost_writes(&self, finding: &mut Finding, group: &HostFaultSlice<'_>) {
+    pub(super) fn add_way_to_lost_writes(&self, finding: &mut Finding, group: &[HostFault<'_>]) {
         let with_writes = group.iter().filter(|(place, fault)| match fault.cause {
             FailureCause::CopiedData => self.outage.may_be_last_copy(place),
             // Peers that have begun again on empty disks list the member as one that has never started.
@@ -414,15 +404,14 @@ impl RemedyPlanner<'_> {
 
     /// Adds the hints that remove a group's members, with `lead` introducing the first hint. Any host that has tried to
     /// join without being added joins in the same plan.
-    fn add_removal(&self, finding: &mut Finding, group: &HostFaultSlice<'_>, lead: Hint) {
+    fn add_removal(&self, finding: &mut Finding, group: &[HostFault<'_>], lead: Hint) {
         let (mut later, mut steps) =
             (self.with_quorum(true), Finding { help: Vec::new(), ..finding.clone() });
         let names: Vec<_> =
             group.iter().filter_map(|(place, _)| later.remove_entry(place)).collect();
         if !names.is_empty() {
-            then(
+            later.offer_next(
                 &mut steps,
-                &later,
                 HintTask::RemoveEntry
                     .say(format!("take {} out of `members`", listed(&names)))
                     .about(names)
@@ -458,12 +447,12 @@ impl RemedyPlanner<'_> {
             places.filter_map(|place| later.add_entry(self.outage, place)).collect();
         edits.extend(later.allow_even_voters(self.outage));
         for edit in edits {
-            then(finding, later, edit);
+            later.offer_next(finding, edit);
         }
     }
 
     /// Returns the members' names for a hint, or "it" or "them" if they are all the members with a fault.
-    pub(super) fn them(&self, members: &[&(&DiagnosedHost<'_>, MemberFault)]) -> String {
+    pub(super) fn them(&self, members: &[&HostFault<'_>]) -> String {
         if members.len() == self.all.len() {
             return them(members).to_owned();
         }
@@ -473,14 +462,14 @@ impl RemedyPlanner<'_> {
     /// Projects the cluster with a quorum. If `is_last`, also assumes that the startable members and unreachable hosts
     /// are back.
     fn with_quorum(&self, is_last: bool) -> ProjectedCluster {
-        let returns = |(place, fault): &(&DiagnosedHost<'_>, MemberFault)| {
+        let returns = |(place, fault): &HostFault<'_>| {
             is_last && !fault.runs && (can_come_back(place, fault) || place.probed.is_none())
         };
         if self.way_back == QuorumRemedy::HasQuorum && !self.all.iter().any(returns) {
             return self.projected.clone();
         }
 
-        let is_back = |one: &&(&DiagnosedHost<'_>, MemberFault)| one.1.runs || returns(one);
+        let is_back = |one: &&HostFault<'_>| one.1.runs || returns(one);
         let lost = self.all.iter().filter(|one| !is_back(one));
         let lost: Vec<_> = lost.filter_map(|(place, _)| Some(place.member.as_ref()?.id)).collect();
         self.projected.clone().with_quorum(&lost)
@@ -496,22 +485,13 @@ fn once_serving(is_serving: bool, step: &str) -> Hint {
     }
 }
 
-/// Appends a hint as the next step of a remedy, after the planner has checked its command.
-fn then(finding: &mut Finding, projected: &ProjectedCluster, hint: Hint) {
-    let hint = if finding.help.is_empty() { hint } else { hint.next() };
-    projected.offer(finding, hint);
-}
-
 /// Builds an `apply` command with `flag` for each of the faults' members.
-pub(super) fn apply(
-    flag: fn(HintMembers) -> HintFlag,
-    faults: &[&(&DiagnosedHost<'_>, MemberFault)],
-) -> HintCommand {
+pub(super) fn apply(flag: fn(HintMembers) -> HintFlag, faults: &[&HostFault<'_>]) -> HintCommand {
     HintSubcommand::Apply
         .with(faults.iter().map(|(place, _)| flag(HintMembers::named([&place.name]))))
 }
 
-fn names<'a>(group: &HostFaultSlice<'a>) -> Vec<&'a Name> {
+fn names<'a>(group: &[HostFault<'a>]) -> Vec<&'a Name> {
     group.iter().map(|(place, _)| &place.name).collect()
 }
 

@@ -1,20 +1,19 @@
 //! The alternative to a repair that nobody can or will make: the member is replaced, or the cluster goes on without it.
 
 use super::commands::apply;
-use super::{HostFaultSlice, QuorumRemedy, RemedyPlanner, can_come_back};
+use super::{QuorumRemedy, RemedyPlanner, can_come_back};
 use crate::base::finding::Finding;
 use crate::base::help::{Hint, HintCommand, HintFlag, HintPremise, HintSubcommand};
 use crate::base::text::listed;
-use crate::diagnosis::outage::{DiagnosedHost, MemberFault};
+use crate::diagnosis::outage::{DiagnosedHost, HostFault};
 use crate::model::cluster::member::MemberId;
+use crate::model::evidence::hosts::HostFacts;
 use crate::plan::retirement::Retirement;
 use crate::planner::host_readiness::start_obstacles::FailureCause;
 
-type HostFault<'a> = (&'a DiagnosedHost<'a>, MemberFault);
-
 impl<'a> RemedyPlanner<'a> {
     /// Offers what to do if the repair of a group's hosts is out of the question.
-    pub(super) fn add_last_resort(&self, finding: &mut Finding, group: &HostFaultSlice<'a>) {
+    pub(super) fn add_last_resort(&self, finding: &mut Finding, group: &[HostFault<'a>]) {
         if !group.iter().all(|one| self.may_be_given_up(one)) {
             return;
         }
@@ -54,7 +53,7 @@ impl<'a> RemedyPlanner<'a> {
     }
 
     /// Offers one recovery without all members that need a repair, after the last of those repairs.
-    fn add_recovery_without_them(&self, finding: &mut Finding, group: &HostFaultSlice<'a>) {
+    fn add_recovery_without_them(&self, finding: &mut Finding, group: &[HostFault<'a>]) {
         let mut retired = self.groups().concat();
         retired.retain(|one| self.may_be_given_up(one));
         let is_last = |(last, _): &HostFault<'_>| group.iter().any(|(it, _)| it.site == last.site);
@@ -85,7 +84,7 @@ impl<'a> RemedyPlanner<'a> {
     }
 
     /// Offers to replace members whose disk cannot be mounted, or turns out to be empty.
-    fn add_new_disk(&self, finding: &mut Finding, group: &HostFaultSlice<'a>) {
+    fn add_new_disk(&self, finding: &mut Finding, group: &[HostFault<'a>]) {
         let mount =
             Hint::new("mount an empty disk there").last_resort("if the data on that disk is lost");
         finding.help.push(mount);
@@ -97,7 +96,7 @@ impl<'a> RemedyPlanner<'a> {
     }
 
     /// Offers to remove members from a cluster that has, or will have, a quorum without them.
-    fn add_removal_of_retired(&self, finding: &mut Finding, group: &HostFaultSlice<'a>) {
+    fn add_removal_of_retired(&self, finding: &mut Finding, group: &[HostFault<'a>]) {
         let retirement = self.retirement(group);
         let stays_down = |one: &&HostFault<'_>| {
             self.may_be_given_up(one) || !(one.1.runs || can_come_back(one.0, &one.1))
@@ -125,7 +124,7 @@ impl<'a> RemedyPlanner<'a> {
         finding.help.extend(first.into_iter().chain(steps.map(Hint::next)));
     }
 
-    fn retirement(&self, faults: &HostFaultSlice<'_>) -> Retirement<'a> {
+    fn retirement(&self, faults: &[HostFault<'_>]) -> Retirement<'a> {
         let mut members: Vec<_> = faults.iter().map(|(place, _)| place.name.clone()).collect();
         members.sort();
         Retirement { members, file: self.outage.file.topology }
@@ -141,5 +140,5 @@ impl<'a> RemedyPlanner<'a> {
 }
 
 fn is_dismantled(place: &DiagnosedHost<'_>) -> bool {
-    place.probed.is_some_and(|(facts, _)| facts.is_dismantled())
+    place.facts().is_some_and(HostFacts::is_dismantled)
 }
