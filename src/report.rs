@@ -57,22 +57,15 @@ use crate::model::cluster::quorum::Standing;
 pub(crate) use aligned::bare;
 pub(crate) use diagnostics::{OUTPUT_VERSION, diagnostics};
 pub(crate) use doctor::DoctorReport;
-pub(crate) use html::html;
-pub(crate) use html::html_overview;
-pub(crate) use integrations::github;
-pub(crate) use integrations::{dot_graph, gitlab_totals, mermaid};
-pub(crate) use markdown::markdown;
-pub(crate) use markdown::markdown_overview;
-pub(crate) use notes::outlook;
-pub(crate) use plan::failure;
-pub(crate) use plan::{headline, outage};
-pub(crate) use repeats::without_repeats;
-pub(crate) use status::status;
-pub(crate) use status::{ClusterStatus, FleetClusterStatus, HostStatus};
-
 pub(crate) use finding_order::concerns_data_or_tls;
-pub(crate) use steps::checked_title;
-pub(crate) use steps::title;
+pub(crate) use html::{html, html_overview};
+pub(crate) use integrations::{dot_graph, github, gitlab_totals, mermaid};
+pub(crate) use markdown::{markdown, markdown_overview};
+pub(crate) use notes::outlook;
+pub(crate) use plan::{failure, headline, outage};
+pub(crate) use repeats::without_repeats;
+pub(crate) use status::{ClusterStatus, FleetClusterStatus, HostStatus, status};
+pub(crate) use steps::{checked_title, title};
 pub(crate) use text::text;
 pub(crate) use undo::deletes_data;
 pub(crate) use view::{Format1View, GraphStep, PlanOrFailure, PlanView, of_file};
@@ -197,6 +190,15 @@ impl Report {
 }
 
 impl Section {
+    fn new(
+        title: &'static str,
+        columns: impl IntoIterator<Item = Column>,
+        rows: impl IntoIterator<Item = Row>,
+    ) -> Self {
+        let (columns, rows) = (Vec::from_iter(columns), Vec::from_iter(rows));
+        Self { kind: SectionKind::Table, title, depth: Depth::Normal, columns, rows }
+    }
+
     /// Builds a table with the text columns first, and then the numeric columns.
     fn table(
         title: &'static str,
@@ -205,14 +207,7 @@ impl Section {
         rows: impl IntoIterator<Item = Row>,
     ) -> Self {
         let texts = texts.iter().copied().map(Column::Text);
-        let columns = texts.chain(numbers.iter().copied().map(Column::Number)).collect();
-        Self {
-            kind: SectionKind::Table,
-            title,
-            depth: Depth::Normal,
-            columns,
-            rows: rows.into_iter().collect(),
-        }
+        Self::new(title, texts.chain(numbers.iter().copied().map(Column::Number)), rows)
     }
 
     /// Builds a one-column section from the lines of a diff. Returns `None` if there are none.
@@ -340,11 +335,6 @@ impl Sign {
             Self::Add => "added",
         }
     }
-}
-
-/// Returns the cell that shows how many more voters may fail.
-fn can_lose(standing: Standing) -> Cell {
-    spare_voters(standing.can_lose(), false)
 }
 
 /// Returns the cell for a number of spare voters. Having none is a problem, unless that `is_routine`.

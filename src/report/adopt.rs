@@ -19,7 +19,7 @@ use crate::model::evidence::given_settings::GivenSettings;
 use crate::model::evidence::hosts::{HostFacts, MemberSites, UnpublishedMember};
 use crate::model::topology::{Connect, PLACEHOLDER_NAME, SshAccess};
 
-pub(crate) use hosts::ReachedHosts;
+pub(crate) use hosts::{ReachedHosts, ssh_options};
 use settings::HostEnv;
 
 /// Renders a live cluster as a topology file, and returns the text with any warnings.
@@ -79,7 +79,7 @@ pub fn topology_file(
     }
     members.sort_by_key(|member| (member.name.is_none(), member.name.clone(), member.id));
     for member in &members {
-        let facts = hosts.of_member(member.id).and_then(|site| site.facts().ok());
+        let facts = hosts.facts_of_member(member.id);
         let settings = &facts.and_then(HostFacts::settings).unwrap_or_default();
         file.member(UnpublishedMember { member, listed: &members, settings });
         file.host(member, route, hosts, &recorded, &offered);

@@ -55,8 +55,8 @@ pub(super) fn of_step(plan: &Plan, step: &Step) -> Option<StepFallback> {
 /// Whether the cluster may have a quorum before a step. It can be back sooner than planned, if a member returns or a
 /// step repairs a link.
 fn may_have_quorum(plan: &Plan, step: &Step) -> bool {
-    let keeps_cluster = plan.purpose() != PlanPurpose::Destroy
-        && !plan.steps.iter().any(|step| step.op().replaces_cluster());
+    let keeps_cluster =
+        plan.purpose() != PlanPurpose::Destroy && !plan.has_step(Op::replaces_cluster);
     step.before.has_quorum() || keeps_cluster
 }
 

@@ -2,8 +2,7 @@
 
 use crate::base::amount::TimeSpan;
 use crate::model::cluster::op::Op;
-use crate::plan::Plan;
-use crate::plan::Step;
+use crate::plan::{Plan, Step};
 
 /// Describes the watch that follows a step: of a canary that now serves, or of a changed member that now leads.
 pub(super) fn watch_after(plan: &Plan, step: &Step) -> Option<String> {

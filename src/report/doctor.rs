@@ -19,12 +19,9 @@ use crate::model::cluster::member::{ClusterId, Health, MemberId};
 use crate::model::cluster::observation::Observation;
 use crate::model::cluster::quorum::Standing;
 use crate::model::evidence::examination::{Examination, NotMeasured};
-use crate::model::evidence::recording::{Evidence, Recording};
 use crate::model::evidence::versions;
 use crate::model::topology::{Topology, TopologyFile};
 use crate::plan::step_safety::known_bugs_of;
-use crate::planner::advice::HintChecker;
-use crate::planner::request::PlanRequest;
 use crate::report::aligned::bare;
 use crate::report::status::{by_cause, check_advice};
 use crate::report::text::{self, CAUTION, PLAIN, STRONG, paint, paragraph};
@@ -184,20 +181,8 @@ impl DoctorReport {
     /// Checks each command in the hints by planning it.
     pub(crate) fn check_advice(&mut self, file: &TopologyFile, status: &ClusterStatus) {
         let hosts = self.hosts.as_ref().map(HostEvidence::sites);
-        let evidence = Evidence { hosts, ..status.evidence() }.without_record();
-        let recording = &Recording { live: status.live.clone(), evidence };
-        for findings in [&mut self.findings, &mut self.warnings] {
-            check_advice(
-                findings,
-                HintChecker {
-                    file,
-                    recording,
-                    request: &PlanRequest::without_flags(file),
-                    is_refused: false,
-                },
-                &self.causes,
-            );
-        }
+        let lists = [&mut self.findings, &mut self.warnings];
+        check_advice(lists, file, &status.recording(hosts), &self.causes);
     }
 
     /// Replaces the steps of each last resort with a pointer to `-v`. Without a topology file, every remedy needs its

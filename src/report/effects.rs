@@ -109,12 +109,9 @@ impl<'p> SideEffectWriter<'p> {
         effects
             .extend(settings.map(|words| StepSideEffect::new("applies the same settings", words)));
         if settings::drops_others(plan, step) {
-            let footnote = Some(Footnote::DropsSettings);
             let words = "drops any setting that the file lacks";
-            effects.push(StepSideEffect {
-                footnote,
-                ..StepSideEffect::new("drops other settings", words)
-            });
+            let footnote = Some(Footnote::DropsSettings);
+            effects.push(StepSideEffect::new("drops other settings", words).with(footnote));
         }
 
         effects.extend(self.enabled_unit(step));
@@ -134,10 +131,7 @@ impl<'p> SideEffectWriter<'p> {
             let words = "renames any data left by a removed member to `member.removed-ID`";
             let footnote = (plan.topology.driver.kind == DriverKind::Process)
                 .then_some(Footnote::MayRenameData);
-            effects.push(StepSideEffect {
-                footnote,
-                ..StepSideEffect::new("renames any old data", words)
-            });
+            effects.push(StepSideEffect::new("renames any old data", words).with(footnote));
         }
 
         // Only a plain unit is restarted.
@@ -146,10 +140,7 @@ impl<'p> SideEffectWriter<'p> {
         {
             let footnote = Some(Footnote::MayRestartLearner);
             let words = "may restart it once, if etcd stalls after its snapshot";
-            effects.push(StepSideEffect {
-                footnote,
-                ..StepSideEffect::new("may restart it once", words)
-            });
+            effects.push(StepSideEffect::new("may restart it once", words).with(footnote));
         }
 
         effects.extend(self.departure(step));
@@ -319,5 +310,9 @@ impl<'p> SideEffectWriter<'p> {
 impl StepSideEffect {
     fn new(short: &str, words: impl Into<String>) -> Self {
         Self { short: short.to_owned(), words: words.into(), footnote: None }
+    }
+
+    fn with(self, footnote: Option<Footnote>) -> Self {
+        Self { footnote, ..self }
     }
 }

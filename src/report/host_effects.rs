@@ -3,8 +3,7 @@
 use crate::model::cluster::op::Op;
 use crate::model::evidence::hosts::{SupervisingUnit, Supervisor};
 use crate::model::topology::{DriverKind, SettingsPolicy};
-use crate::plan::Plan;
-use crate::plan::Step;
+use crate::plan::{Plan, Step};
 
 const STARTS_UNIT: &str = "lifts the unit's start timeout until the next reboot (`TimeoutStartSec=0` in a drop-in \
                            under `/run`), enables the unit, and runs `systemctl daemon-reload` and `reset-failed`";

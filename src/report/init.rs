@@ -2,7 +2,7 @@
 
 use crate::base::version::Version;
 use crate::model::topology::Ssh;
-use crate::report::adopt::scalar;
+use crate::report::adopt::{scalar, ssh_options};
 
 /// What the file of a new cluster says. Each path is as the file spells it.
 pub(crate) struct FirstFile<'a> {
@@ -19,12 +19,7 @@ impl FirstFile<'_> {
     pub(crate) fn text(&self) -> String {
         let [name, from, ca, ca_key] =
             [self.name, &self.install_from, &self.ca, &self.ca_key].map(scalar);
-        let fields = [("user", &self.ssh.user), ("configFile", &self.ssh.config_file)];
-        let fields = fields
-            .iter()
-            .filter_map(|(key, value)| Some(format!("{key}: {}", scalar(value.as_ref()?))));
-        let ssh = Some(fields.collect::<Vec<_>>().join(", ")).filter(|fields| !fields.is_empty());
-        let ssh = ssh.map_or_default(|fields| format!("  ssh: {{ {fields} }}\n"));
+        let ssh = ssh_options(&self.ssh).map_or_default(|fields| format!("  ssh: {fields}\n"));
         let member = |(address, number): (&String, u32)| {
             format!("  - {{ name: etcd{number}, address: {} }}\n", plain(address))
         };

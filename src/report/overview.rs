@@ -17,8 +17,8 @@ use crate::report::overview::pattern::ClusterSpecificNames;
 use crate::report::plan::{CLUSTER, FILE, NO_CHANGES, STOPS_WRITES, outage};
 use crate::report::status::problems;
 use crate::report::{
-    Cell, Column, Depth, PlanOrFailure, PlanView, Report, ReportAudience, Row, Section,
-    SectionKind, Sign, code, counted, of_file, shortened, spare_voters, undo,
+    Cell, Column, Depth, PlanOrFailure, PlanView, Report, ReportAudience, Row, Section, Sign, code,
+    counted, of_file, shortened, spare_voters, undo,
 };
 
 pub(super) use group::ClusterGroup;
@@ -206,7 +206,7 @@ pub(super) fn table(mut rows: Vec<(&OverviewCluster, Row)>) -> Section {
             row.cells.pop();
         }
     }
-    Section { kind: SectionKind::Table, title: "Clusters", depth: Depth::Normal, columns, rows }
+    Section::new("Clusters", columns, rows)
 }
 
 impl OverviewCluster {

@@ -61,21 +61,17 @@ impl RolloutResultRow {
     fn stop(&self) -> Option<String> {
         let RolloutDecision::Stop(cause) = self.verdict else { return None };
         let why = match cause {
-            StopReason::Unreviewed => "no comment of a merged request shows its plan".to_owned(),
-            StopReason::Changed => "it or its file has changed since the review".to_owned(),
-            StopReason::FailedBefore => "its apply failed in another run".to_owned(),
-            StopReason::Stopped => {
-                "an earlier run began this rollout, and failed or was cancelled".to_owned()
-            }
-            StopReason::Reverted => "its change was reverted in an earlier cluster".to_owned(),
+            StopReason::Unreviewed => "no comment of a merged request shows its plan",
+            StopReason::Changed => "it or its file has changed since the review",
+            StopReason::FailedBefore => "its apply failed in another run",
+            StopReason::Stopped => "an earlier run began this rollout, and failed or was cancelled",
+            StopReason::Reverted => "its change was reverted in an earlier cluster",
             StopReason::Undone => {
-                "it lost its change before any run saw it healthy with that change".to_owned()
+                "it lost its change before any run saw it healthy with that change"
             }
-            StopReason::Outdated => {
-                "a newer commit has changed it, or a cluster before it".to_owned()
-            }
+            StopReason::Outdated => "a newer commit has changed it, or a cluster before it",
             StopReason::Unseen | StopReason::Refused | StopReason::Failed | StopReason::Unwell => {
-                self.trouble.as_ref().map_or("its change is not complete".to_owned(), words)
+                &self.trouble.as_ref().map_or("its change is not complete".to_owned(), words)
             }
         };
 

@@ -6,9 +6,9 @@ use serde::Serialize;
 
 use crate::model::cluster::action::Action;
 use crate::model::cluster::op::Op;
-use crate::plan::Plan;
-use crate::plan::Step;
+use crate::model::evidence::hosts::SettingChange;
 use crate::plan::purpose::PlanPurpose;
+use crate::plan::{Plan, Step};
 use crate::report::aligned::aligned;
 use crate::report::plan::CLUSTER;
 use crate::report::text::paint;
@@ -185,14 +185,10 @@ fn clause(plan: &Plan, verb: &str, steps: &[&Step]) -> String {
 /// Lists the settings and the version that a restart changes. The values are safe to print, because a plan holds no
 /// secrets.
 fn effects(plan: &Plan, step: &Step) -> Vec<String> {
-    let mut effects = Vec::new();
-    let on_hosts = plan.settings().unwrap_or_default().iter();
-    for change in
-        on_hosts.filter(|own| own.member == step.action.member).flat_map(|own| &own.changes)
-    {
-        effects
-            .extend(change.new_line().or_else(|| Some(format!("without {}", change.old_line()?))));
-    }
+    let line = |change: &SettingChange| {
+        change.new_line().or_else(|| Some(format!("without {}", change.old_line()?)))
+    };
+    let mut effects: Vec<_> = settings::written_for(plan, step).filter_map(line).collect();
 
     if effects.is_empty() {
         effects.extend(plan.shown_settings(step).iter().map(|change| match change.to.as_str() {

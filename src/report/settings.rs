@@ -56,13 +56,21 @@ pub(super) fn section(plan: &Plan) -> Option<Section> {
         }));
     } else {
         rows.extend(other_drift(plan, |step| {
-            let own = all.iter().filter(|it| it.member == step.action.member);
-            own.flat_map(|it| &it.changes).map(|it| it.key.clone()).collect()
+            written_for(plan, step).map(|it| it.key.clone()).collect()
         }));
     }
 
     rows.extend(private_files(plan));
     Some(Section { kind: SectionKind::Settings, ..Section::diff("Settings", rows)? })
+}
+
+/// Returns what the plan writes into the files of a step's member. Empty if the hosts were not read.
+pub(super) fn written_for<'p>(
+    plan: &'p Plan,
+    step: &Step,
+) -> impl Iterator<Item = &'p SettingChange> {
+    let all = plan.settings().unwrap_or_default().iter();
+    all.filter(|own| own.member == step.action.member).flat_map(|own| &own.changes)
 }
 
 /// Returns a row for each file that becomes private because it holds a secret.

@@ -155,6 +155,11 @@ impl ClusterStatus {
         }
     }
 
+    pub(super) fn recording(&self, hosts: Option<MemberSites>) -> Recording {
+        let evidence = Evidence { hosts, ..self.evidence() }.without_record();
+        Recording { live: self.live.clone(), evidence }
+    }
+
     /// Checks each command in the hints by planning it, including the hints for risks found on the hosts.
     pub(crate) fn check_advice(
         &mut self,
@@ -162,21 +167,10 @@ impl ClusterStatus {
         hosts: Option<(MemberSites, &mut HostVerdict)>,
     ) {
         let (hosts, verdict) = hosts.unzip();
-        let evidence = Evidence { hosts, ..self.evidence() }.without_record();
-        let recording = &Recording { live: self.live.clone(), evidence };
+        let recording = self.recording(hosts);
         let (incidents, risks) = verdict.map(|it| (it.incidents.as_slice(), &mut it.risks)).unzip();
-        for findings in [&mut self.findings, &mut self.warnings].into_iter().chain(risks) {
-            check_advice(
-                findings,
-                HintChecker {
-                    file,
-                    recording,
-                    request: &PlanRequest::without_flags(file),
-                    is_refused: false,
-                },
-                incidents.unwrap_or_default(),
-            );
-        }
+        let lists = [&mut self.findings, &mut self.warnings].into_iter().chain(risks);
+        check_advice(lists, file, &recording, incidents.unwrap_or_default());
     }
 
     /// Adds the status of each member's host.
@@ -284,14 +278,19 @@ impl ClusterStatus {
 
 /// Checks the commands in the findings' hints by planning them. Skips incidents, whose remedies were already planned
 /// for the hosts as they will be after the repairs.
-pub(super) fn check_advice(
-    findings: &mut [Finding],
-    advisor: HintChecker<'_>,
+pub(super) fn check_advice<'f>(
+    lists: impl IntoIterator<Item = &'f mut Vec<Finding>>,
+    file: &TopologyFile,
+    recording: &Recording,
     incidents: &[Incident],
 ) {
-    advisor.check(findings, |finding| {
-        !finding.is_among(incidents.iter().map(|incident| &incident.finding))
-    });
+    let request = &PlanRequest::without_flags(file);
+    let advisor = HintChecker { file, recording, request, is_refused: false };
+    for findings in lists {
+        advisor.check(findings, |finding| {
+            !finding.is_among(incidents.iter().map(|incident| &incident.finding))
+        });
+    }
 }
 
 /// Returns the problems of the cluster as a whole, and then a finding for each member that is down.

@@ -11,9 +11,7 @@ use crate::plan::{Performer, Plan, Step};
 use crate::planner::host_readiness::delete_or_rename_data::{relocated_by, renames_unseen_data_of};
 use crate::planner::procedures::change::corruption::disarms_corruption;
 use crate::report::effects::SideEffectWriter;
-use crate::report::{
-    Column, Depth, ReportAudience, Row, Section, SectionKind, Sign, code, footnotes, notes,
-};
+use crate::report::{Column, Depth, ReportAudience, Row, Section, Sign, code, footnotes, notes};
 
 /// Builds the table of steps, and the notes below it. A remark in the table is always about the step above it.
 pub(super) fn steps(plan: &Plan, reader: ReportAudience, depth: Depth) -> [Option<Section>; 2] {
@@ -44,9 +42,7 @@ pub(super) fn steps(plan: &Plan, reader: ReportAudience, depth: Depth) -> [Optio
         rows.push(moment("afterwards").at(last.after));
     }
 
-    let columns = vec![Column::Number(""), Column::Text("step")];
-    let table =
-        Section { kind: SectionKind::Table, title: "Steps", depth: Depth::Normal, columns, rows };
+    let table = Section::new("Steps", [Column::Number(""), Column::Text("step")], rows);
     let notes = notes::below_steps(plan, reader, depth);
     let notes = effects
         .prepare_hooks()
@@ -139,7 +135,7 @@ fn is_obvious_host(plan: &Plan, step: &Step, host: &str) -> bool {
 /// if the plan compacts, because `expected` is then only a guess.
 fn sizes(plan: &Plan, live: Option<&LiveMember>, expected: Option<Size>) -> Option<String> {
     let size = live?.db_size?;
-    let compacts = plan.steps.iter().any(|step| matches!(step.op(), Op::Compact { .. }));
+    let compacts = plan.has_step(|op| matches!(op, Op::Compact { .. }));
     Some(match expected {
         Some(in_use) if !compacts => format!(" ({size}, {in_use} in use)"),
         _ => format!(" ({size})"),

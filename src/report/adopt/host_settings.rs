@@ -20,7 +20,7 @@ impl HostEnv {
         recorded: &Self,
     ) -> Self {
         let of_member = |member: &LiveMember| {
-            let facts = hosts.of_member(member.id).and_then(|site| site.facts().ok());
+            let facts = hosts.facts_of_member(member.id);
             let mut variables = facts.map_or_default(in_effect);
             let known =
                 recorded.shared.iter().chain(recorded.own.get(&member.id).into_iter().flatten());

@@ -20,9 +20,7 @@ impl TopologyFileWriter {
     pub(super) fn driver(&mut self, ssh: &Ssh) {
         self.line("driver:");
         self.line("  kind: ssh");
-        let fields = [("user", &ssh.user), ("configFile", &ssh.config_file)];
-        let fields = fields.into_iter().filter_map(|(name, value)| Some((name, value.as_deref()?)));
-        if let Some(fields) = flow(fields.map(field)) {
+        if let Some(fields) = ssh_options(ssh) {
             self.line(&format!("  ssh: {fields}"));
         }
         if ssh.config_file.is_some() {
@@ -141,6 +139,12 @@ impl TopologyFileWriter {
             self.line(&format!("      {line}"));
         }
     }
+}
+
+/// Formats the value of `driver.ssh`. Returns `None` if the defaults fit.
+pub(crate) fn ssh_options(ssh: &Ssh) -> Option<String> {
+    let fields = [("user", &ssh.user), ("configFile", &ssh.config_file)];
+    flow(fields.into_iter().filter_map(|(name, value)| Some(field((name, value.as_deref()?)))))
 }
 
 /// The fields of `host` that a member needs. Values that its settings show are omitted, so that they cannot go stale.

@@ -109,7 +109,7 @@ fn written_on_host(
     member: &LiveMember,
     hosts: &MemberSites,
 ) -> BTreeMap<SettingName, Option<String>> {
-    let facts = hosts.of_member(member.id).and_then(|site| site.facts().ok());
+    let facts = hosts.facts_of_member(member.id);
     let host = facts.and_then(HostFacts::host_settings).unwrap_or_default();
     let written = host.originals.iter().filter(|(_, original)| !original.is_overwritten);
     written
@@ -119,7 +119,7 @@ fn written_on_host(
 
 /// Whether a member is healthy, and runs with the value that its host stores.
 fn has_loaded(key: &SettingName, member: &LiveMember, hosts: &MemberSites) -> bool {
-    let facts = hosts.of_member(member.id).and_then(|site| site.facts().ok());
+    let facts = hosts.facts_of_member(member.id);
     let both = facts.and_then(|facts| facts.running().zip(facts.settings()));
     member.health == Health::Healthy
         && both.is_some_and(|(running, stored)| running.get(key) == stored.get(key))
@@ -127,7 +127,7 @@ fn has_loaded(key: &SettingName, member: &LiveMember, hosts: &MemberSites) -> bo
 
 /// Whether a setting's current value differs from the recorded one. Copying the record would undo that edit.
 fn was_edited(key: &SettingName, recorded: &str, member: &LiveMember, hosts: &MemberSites) -> bool {
-    let facts = hosts.of_member(member.id).and_then(|site| site.facts().ok());
+    let facts = hosts.facts_of_member(member.id);
     if key.is_known()
         && let Some(on_host) = facts.and_then(HostFacts::settings)
         && !key.is_same(on_host.get(key).map(String::as_str), Some(recorded))

@@ -12,8 +12,7 @@ use crate::report::format1::plan::{
     Format1Survivor, NewCluster,
 };
 use crate::report::{
-    Column, Depth, Format1View, GraphStep, PlanView, Report, Row, Section, SectionKind, Sign, code,
-    headline, outlook,
+    Column, Format1View, GraphStep, PlanView, Report, Row, Section, Sign, code, headline, outlook,
 };
 
 impl From<&Format1Plan> for PlanView {
@@ -83,7 +82,7 @@ impl Format1Plan {
             };
             Row::new(Sign::Same, [code(member), code(&member.peer_urls), state])
         });
-        section("Members", ["member", "peer URL", "state"].map(Column::Text), rows)
+        Section::table("Members", &["member", "peer URL", "state"], &[], rows)
     }
 
     fn survivors(&self) -> Section {
@@ -95,9 +94,7 @@ impl Format1Plan {
             Row::new(Sign::Same, [code(name), process, term, index])
         });
 
-        let [member, process] = ["member", "process"].map(Column::Text);
-        let columns = [member, process, Column::Number("term"), Column::Number("index")];
-        section("Surviving data", columns, rows)
+        Section::table("Surviving data", &["member", "process"], &["term", "index"], rows)
     }
 
     fn changes(&self) -> Section {
@@ -109,7 +106,7 @@ impl Format1Plan {
                 rows.extend(after.iter().map(|side| side.row(Sign::Add)));
             }
         }
-        section("Changes", [Column::Text("")], rows)
+        Section::new("Changes", [Column::Text("")], rows)
     }
 
     fn steps(&self) -> Section {
@@ -118,7 +115,7 @@ impl Format1Plan {
         let last = self.steps.last().filter(|last| last.after != last.standing());
         let afterwards = last.map(|last| moment("afterwards").at(last.after));
         let rows = now.into_iter().chain(self.steps.iter().map(Format1Step::row)).chain(afterwards);
-        section("Steps", [Column::Number(""), Column::Text("step")], rows)
+        Section::new("Steps", [Column::Number(""), Column::Text("step")], rows)
     }
 
     fn zones(&self) -> Section {
@@ -128,8 +125,8 @@ impl Format1Plan {
                 .map(|voters| if voters < 0 { "no quorum".to_owned() } else { voters.to_string() });
             Row::new(Sign::Same, [code(&zone.name), now, worst, end])
         });
-        let [now, worst, end] = ["can lose now", "at worst", "afterwards"].map(Column::Number);
-        section("If a zone is lost", [Column::Text("without zone"), now, worst, end], rows)
+        let numbers = ["can lose now", "at worst", "afterwards"];
+        Section::table("If a zone is lost", &["without zone"], &numbers, rows)
     }
 
     fn endpoints(&self) -> Section {
@@ -139,7 +136,7 @@ impl Format1Plan {
         };
         let (before, after) = (&self.clients.before, &self.clients.after);
         let rows = [only_in(before, after, Sign::Remove), only_in(after, before, Sign::Add)];
-        section("Client endpoints", [Column::Text("")], rows.concat())
+        Section::new("Client endpoints", [Column::Text("")], rows.concat())
     }
 
     fn notes(&self) -> Vec<String> {
@@ -244,19 +241,5 @@ impl NewCluster {
         };
         let (id, aside) = (self.id, code(&self.aside));
         format!("Cluster {id} starts from {from}. Renamed data directories end in {aside}.")
-    }
-}
-
-fn section(
-    title: &'static str,
-    columns: impl Into<Vec<Column>>,
-    rows: impl IntoIterator<Item = Row>,
-) -> Section {
-    Section {
-        kind: SectionKind::Table,
-        title,
-        depth: Depth::Normal,
-        columns: columns.into(),
-        rows: Vec::from_iter(rows),
     }
 }

@@ -6,7 +6,7 @@ use crate::base::finding::Finding;
 use crate::report::overview::pattern::ReportPattern;
 use crate::report::overview::{OverviewCluster, PlanningOutcome};
 use crate::report::plan::{CLUSTER, FILE};
-use crate::report::{Column, Depth, Report, Row, Section, SectionKind, Sign, code};
+use crate::report::{Depth, Report, Row, Section, Sign, code};
 
 pub(crate) struct ClusterGroup {
     /// The group's number, starting at 1, by which the table refers to its report.
@@ -123,12 +123,10 @@ fn own_names(clusters: &[OverviewCluster], gaps: &BTreeSet<usize>) -> Option<Sec
         Row::new(Sign::Same, [code(report.fact(FILE).unwrap_or_default()), code(own.join(", "))])
     });
 
+    let title = "Each cluster's own names, in place of those in the first line";
     (!gaps.is_empty()).then(|| Section {
-        kind: SectionKind::Table,
-        title: "Each cluster's own names, in place of those in the first line",
         // Which member is destroyed, or which value is written, must not be folded away.
         depth: if first.are_in_diff(report) { Depth::Normal } else { Depth::Verbose },
-        columns: ["file", "names and addresses"].map(Column::Text).into(),
-        rows: rows.collect(),
+        ..Section::table(title, &["file", "names and addresses"], &[], rows)
     })
 }

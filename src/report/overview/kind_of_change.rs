@@ -7,7 +7,7 @@ use crate::plan::diff::{Change, ChangeKind};
 use crate::plan::outline::outline;
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::{Plan, Step};
-use crate::report::{code, counted};
+use crate::report::{code, counted, settings};
 
 /// The most members that one phrase names. More are counted.
 const NAMED: usize = 2;
@@ -116,8 +116,7 @@ fn restarts(plan: &Plan) -> Option<String> {
 }
 
 fn changes_settings(plan: &Plan, step: &Step) -> bool {
-    let mut written = plan.settings().unwrap_or_default().iter();
     !plan.shown_settings(step).is_empty()
         || plan.drift_at(step).is_some()
-        || written.any(|own| own.member == step.action.member && !own.changes.is_empty())
+        || settings::written_for(plan, step).next().is_some()
 }

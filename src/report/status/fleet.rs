@@ -6,9 +6,7 @@ use crate::plan::step_safety::unfinished_apply;
 use crate::report::aligned::aligned;
 use crate::report::status::hosts::{self, HostStatus};
 use crate::report::text::paint;
-use crate::report::{
-    Cell, ClusterStatus, Column, Depth, Row, Section, SectionKind, Sign, can_lose, code, counted,
-};
+use crate::report::{Cell, ClusterStatus, Column, Row, Section, Sign, code, counted, spare_voters};
 
 /// The status of one topology file's cluster, in a command with several files.
 #[derive(Debug)]
@@ -31,14 +29,7 @@ impl FleetClusterStatus {
         let mut columns = vec![Column::Text("cluster"), Column::Text("file")];
         columns.extend(["voters", "can lose", "etcd"].map(Column::Number));
         columns.push(Column::Text("state"));
-        let rows = all.iter().map(Self::row).collect();
-        let section = Section {
-            kind: SectionKind::Table,
-            title: "Clusters",
-            depth: Depth::Normal,
-            columns,
-            rows,
-        };
+        let section = Section::new("Clusters", columns, all.iter().map(Self::row));
 
         let tables = [section].into_iter().chain(Self::host_table(all));
         let tables = tables.map(|table| aligned(&table, usize::MAX, paint).concat().join("\n"));
@@ -100,7 +91,8 @@ fn numbers(ClusterStatus { live, .. }: &ClusterStatus) -> [Cell; 3] {
         Some((only, _)) => only.to_string(),
         None => "-".to_owned(),
     };
-    [format!("{}/{}", standing.healthy, standing.voters).into(), can_lose(standing), version.into()]
+    let can_lose = spare_voters(standing.can_lose(), false);
+    [format!("{}/{}", standing.healthy, standing.voters).into(), can_lose, version.into()]
 }
 
 /// Formats the first finding, and the number of the others.
