@@ -45,8 +45,7 @@ pub(crate) use known_bugs::{
 pub(crate) use quorum::missed_floor;
 pub(crate) use quota::{NextQuota, QuotaSituation};
 pub(crate) use trusted_data::DataTrust;
-pub(crate) use versions::unreachable_version;
-pub(crate) use versions::{can_downgrade, goes_back};
+pub(crate) use versions::{can_downgrade, goes_back, unreachable_version};
 
 /// The operator's safety limits: the required fault tolerance, and whether an outage is allowed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
@@ -200,11 +199,6 @@ impl<'a> RuleContext<'a> {
 
     fn promotes(&self) -> bool {
         *self.op == Op::Promote
-    }
-
-    /// Whether the action changes the member list or one of its entries.
-    fn changes_members(&self) -> bool {
-        self.op.changes_members()
     }
 
     /// Whether the action makes a listed member temporarily unavailable.

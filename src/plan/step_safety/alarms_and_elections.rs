@@ -46,7 +46,7 @@ pub(crate) fn unfinished_apply(live: &Observation) -> Option<Finding> {
 ///
 /// `--allow-outage` overrides NOSPACE, and CORRUPT has its own rule.
 pub(super) fn nothing_disturbs(case: &RuleContext<'_>) -> Option<Finding> {
-    when(case.changes_members() || case.interrupts())?;
+    when(case.op.changes_members() || case.interrupts())?;
 
     let stands_in_the_way = |what: &&Disturbance| match what {
         // Restarts with a larger quota or another version resolve NOSPACE and a downgrade. A recovered
@@ -89,7 +89,7 @@ fn undoes_upgrade(case: &RuleContext<'_>) -> bool {
 /// Refuses most changes and interruptions of other members while a corrupt member is listed, because its data differs
 /// from theirs.
 pub(super) fn a_corrupt_member_leaves_first(case: &RuleContext<'_>) -> Option<Finding> {
-    when(case.changes_members() || case.interrupts())?;
+    when(case.op.changes_members() || case.interrupts())?;
     let health = case.target().map(|member| member.health);
     when(health != Some(Health::Corrupt))?;
 

@@ -107,16 +107,20 @@ mod tests {
     use crate::model::evidence::databases::Databases;
     use crate::shared::notation::Notation as _;
 
+    /// Evidence with these database sizes in MiB, and the same quota on each member.
+    fn evidence(cluster: &str, sizes: [u64; 4], quota: Option<Size>) -> NamedEvidence {
+        let mut live: Observation = cluster.notation();
+        for (member, size) in live.members.iter_mut().zip(sizes) {
+            (member.db_size, member.quota) = (Some(Size(size << 20)), quota);
+        }
+        NamedEvidence { live, databases: Some(Databases::default()), ..NamedEvidence::default() }
+    }
+
     #[test]
     fn an_alarm_stays_while_any_member_is_full() {
-        let help = |cluster: &str, sizes: [u64; 4]| {
-            let mut live: Observation = cluster.notation();
-            for (member, size) in live.members.iter_mut().zip(sizes) {
-                (member.db_size, member.quota) = (Some(Size(size << 20)), Some(Size(100 << 20)));
-            }
-            let databases = Some(Databases::default());
-            still_full(&NamedEvidence { live, databases, ..NamedEvidence::default() }, None)
-                .map(|finding| finding.to_string())
+        let help = |cluster, sizes| {
+            let evidence = evidence(cluster, sizes, Some(Size(100 << 20)));
+            still_full(&evidence, None).map(|finding| finding.to_string())
         };
         let cluster = "voters=(m1* m2 m3) learners=(m4)";
         assert_eq!(help(cluster, [98; 4]), None);
@@ -127,15 +131,8 @@ mod tests {
 
     #[test]
     fn an_alarm_that_returns_shows_a_quota_that_nobody_reports() {
-        let told = |sizes: [u64; 4]| {
-            let mut live: Observation = "voters=(m1* m2 m3) learners=(m4)".notation();
-            for (member, size) in live.members.iter_mut().zip(sizes) {
-                (member.db_size, member.quota) = (Some(Size(size << 20)), None);
-            }
-            let databases = Some(Databases::default());
-            alarm_is_back(&NamedEvidence { live, databases, ..NamedEvidence::default() })
-                .to_string()
-        };
+        let cluster = "voters=(m1* m2 m3) learners=(m4)";
+        let told = |sizes| alarm_is_back(&evidence(cluster, sizes, None)).to_string();
         let all_full = told([100; 4]);
         assert!(all_full.contains("\"268435456\"") && all_full.contains("leases"), "{all_full}");
         assert!(told([1, 1, 1, 100]).contains("--replace m4"));

@@ -13,7 +13,7 @@ use crate::plan::step_safety::{RuleContext, is_down, when};
 pub(super) fn nothing_changes_beside_an_unstarted_voter(case: &RuleContext<'_>) -> Option<Finding> {
     // Removing a member that is down makes nothing worse, and without a quorum there is none to lose.
     let is_up = case.target().is_some_and(|member| member.health.may_run());
-    when(is_up && case.before.has_quorum() && (case.changes_members() || case.interrupts()))?;
+    when(is_up && case.before.has_quorum() && (case.op.changes_members() || case.interrupts()))?;
 
     let mut others = case.other_voters();
     let (name, _) = others.find(|(_, voter)| voter.health == Health::Unstarted)?;

@@ -96,9 +96,7 @@ mod tests {
     use crate::model::cluster::op::Op;
     use crate::model::evidence::recording::Recording;
     use crate::planner::make::make;
-    use crate::planner::request::ChangeRequest;
-    use crate::planner::request::PlanRequest;
-    use crate::planner::request::PlanTask;
+    use crate::planner::request::{ChangeRequest, PlanRequest, PlanTask};
     use crate::shared::notation::Notation as _;
 
     /// The member that leads while m1 restarts. The members with these numbers have failed a change.

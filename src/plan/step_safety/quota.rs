@@ -3,7 +3,7 @@
 
 use crate::base::amount::Size;
 use crate::base::finding::{Code, Finding, Severity};
-use crate::base::help::{HintFlag, HintPremise, HintSubcommand, HintTask};
+use crate::base::help::{Hint, HintFlag, HintPremise, HintSubcommand, HintTask};
 use crate::model::evidence::databases::{DEFAULT_QUOTA, NEARLY_FULL, QUOTA};
 use crate::plan::step_safety::{RuleContext, when};
 
@@ -81,10 +81,7 @@ impl NextQuota {
         finding = finding.detail(evidence);
 
         if let Some(bytes) = enough {
-            finding = finding.help(
-                HintTask::SetQuota(bytes)
-                    .say(format!("write `{QUOTA}: \"{bytes}\"` into `host.env`")),
-            );
+            finding = finding.help(set_quota(bytes));
         }
         if severity == Severity::Refusal
             && matches!(situation, QuotaSituation::Restart | QuotaSituation::Join)
@@ -111,10 +108,7 @@ impl NextQuota {
             .warning(format!("the database will be at {percent} % of the new quota"))
             .detail(format!("{member} has {size}, and its quota goes from {present} to {quota}"))
             .detail("at 100 %, the NOSPACE alarm blocks all writes")
-            .help(
-                HintTask::SetQuota(present.0)
-                    .say(format!("write `{QUOTA}: \"{}\"` into `host.env`", present.0)),
-            )
+            .help(set_quota(present.0))
             .into()
     }
 
@@ -146,4 +140,8 @@ impl NextQuota {
         };
         Some(if is_refused { Severity::Refusal } else { Severity::Warning })
     }
+}
+
+fn set_quota(bytes: u64) -> Hint {
+    HintTask::SetQuota(bytes).say(format!("write `{QUOTA}: \"{bytes}\"` into `host.env`"))
 }

@@ -1,7 +1,7 @@
 //! Which etcd versions can run in one cluster.
 
 use crate::base::finding::{Code, Finding};
-use crate::base::help::{HintFlag, HintPremise, HintTask};
+use crate::base::help::{Hint, HintFlag, HintPremise, HintTask};
 use crate::base::version::Version;
 use crate::model::cluster::member::Name;
 use crate::model::cluster::op::Op;
@@ -113,15 +113,8 @@ pub(crate) fn unreachable_version(name: &Name, live: Version, wanted: Version) -
     }
 
     when(!live.is_beside(wanted))?;
-    let (major, next) = (live.major, live.minor + 1);
     let message = format!("{name} runs etcd {live}, and cannot go to {wanted} in one step");
-    Code::SkipsMinorVersion
-        .refusal(message)
-        .help(
-            HintTask::SetVersion(next)
-                .say(format!("go to {major}.{next} first: one minor version at a time")),
-        )
-        .into()
+    Code::SkipsMinorVersion.refusal(message).help(go_first_to(live.major, live.minor + 1)).into()
 }
 
 /// The refusal of a restart with an earlier minor version. It says how to downgrade, if that is possible.
@@ -135,14 +128,15 @@ fn refuse_downgrade(name: &Name, live: Version, wanted: Version) -> Finding {
                 .run(HintFlag::Downgrade),
         )
     } else if wanted >= Version::new(3, 5, 0) {
-        let (major, next) = (live.major, live.minor.saturating_sub(1));
-        finding.help(
-            HintTask::SetVersion(next)
-                .say(format!("go to {major}.{next} first: one minor version at a time")),
-        )
+        finding.help(go_first_to(live.major, live.minor.saturating_sub(1)))
     } else {
         finding.detail("`--downgrade` goes back one minor version at a time, and not below 3.5")
     };
     finding
         .help(HintTask::SetVersion(live.minor).say(format!("set `cluster.version` back to {live}")))
+}
+
+fn go_first_to(major: u16, minor: u16) -> Hint {
+    HintTask::SetVersion(minor)
+        .say(format!("go to {major}.{minor} first: one minor version at a time"))
 }
