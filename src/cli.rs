@@ -45,7 +45,7 @@ use clap::error::ErrorKind;
 use clap::{CommandFactory as _, FromArgMatches as _};
 use schemars::schema_for;
 use tokio::runtime::Builder;
-use tokio::signal::unix::{SignalKind, signal};
+use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use crate::base::exit_code::Exit;
 use crate::base::finding::{Code, Finding};
@@ -208,7 +208,6 @@ fn block_on<T>(work: impl Future<Output = Result<T, Vec<Finding>>>) -> Result<T,
 async fn until_interrupted<T>(
     work: impl Future<Output = Result<T, Vec<Finding>>>,
 ) -> Result<T, Vec<Finding>> {
-    let listen = |kind| signal(kind).map_err(|error| Code::LocalSystemError.error(error));
     let mut interrupt = listen(SignalKind::interrupt())?;
     let mut terminate = listen(SignalKind::terminate())?;
 
@@ -218,4 +217,9 @@ async fn until_interrupted<T>(
         _ = terminate.recv() => {}
     }
     Err(Code::InterruptedBySignal.error("interrupted").into())
+}
+
+/// Starts to handle a signal, which from then on no longer ends the process. This needs a running runtime.
+fn listen(kind: SignalKind) -> Result<Signal, Finding> {
+    signal(kind).map_err(|error| Code::LocalSystemError.error(error))
 }

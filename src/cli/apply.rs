@@ -56,20 +56,12 @@ pub(super) fn run(args: &ApplyArgs, console: Console) -> Result<Exit, Vec<Findin
         return several::run(args, console);
     }
     if args.format == TextOrJson::Text {
-        return apply_one(args, None, &ResultRecorder::unused(), console);
+        return apply_one(args, None, &ResultRecorder::default(), console);
     }
 
-    let recorder = ResultRecorder::start(
-        ResultFormat::Document,
-        args.expected_ids().next().cloned(),
-        console,
-    )?;
-    let recording = Console { final_result: Some(recorder), ..console };
-    let exit = apply_one(args, None, recorder, recording)
-        .unwrap_or_else(|findings| recording.fail(&findings));
-
-    recorder.print(exit, console);
-    Ok(exit)
+    let expected_id = args.expected_ids().next().cloned();
+    let recorder = ResultRecorder::start(ResultFormat::Document, expected_id, console)?;
+    Ok(recorder.print_after(console, |console| apply_one(args, None, recorder, console)))
 }
 
 /// Applies a saved plan or a topology file to one cluster. If one prompt covered several clusters, `confirmed` has this

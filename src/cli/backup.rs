@@ -70,13 +70,8 @@ pub(super) fn run(args: &BackupArgs, console: Console) -> Result<Exit, Vec<Findi
 /// Saves a backup of each cluster. They take turns, so that no snapshot stays open longer than its own transfer takes.
 fn run_for_many(args: &BackupArgs, console: Console) -> Result<Exit, Vec<Finding>> {
     let fleet = &Fleet::read(&args.file, args.recursive)?;
-    fleet.name_skipped(console);
-    if fleet.at_least_one_cluster()?.len() > 1 {
-        fleet::refuse_flags(&[
-            (args.connection.has_endpoints(), "--endpoints"),
-            (args.trust.is_some(), "--trust"),
-        ])?;
-    }
+    let has_several = fleet.clusters_to_contact(&args.connection, console)?.len() > 1;
+    fleet::refuse_flags(&[(args.trust.is_some() && has_several, "--trust")])?;
     destination::check_for_many(args)?;
 
     block_on(until_interrupted(fleet.one_at_a_time(console, async |wanted, console| {

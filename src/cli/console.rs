@@ -78,7 +78,7 @@ impl Console {
 
     /// Completes the commands in the findings' hints, so that they can be pasted.
     pub(super) fn complete(self, findings: &mut [Finding]) {
-        self.invocation.complete_for(self.file, findings);
+        self.invocation.complete(self.file, findings);
     }
 
     /// Prints the result of a command: a report, JSON, a script.
@@ -96,19 +96,14 @@ impl Console {
                 IS_CLOSED.store(true, Ordering::Relaxed);
                 Ok(Exit::Done)
             }
-            Err(error) => {
-                Err(Code::LocalSystemError.error("cannot write the result").detail(error).into())
-            }
+            Err(error) => Err(unwritable_result(error).into()),
             Ok(()) => Ok(Exit::Done),
         }
     }
 
     /// Returns standard output as a file for binary data, or `None` if it is a terminal.
     pub(super) fn binary_output() -> Result<Option<File>, Finding> {
-        let stdout = io::stdout().as_fd().try_clone_to_owned();
-        let stdout = stdout.map_err(|error| {
-            Code::LocalSystemError.error("cannot write the result").detail(error)
-        })?;
+        let stdout = io::stdout().as_fd().try_clone_to_owned().map_err(unwritable_result)?;
         Ok((!stdout.is_terminal()).then(|| stdout.into()))
     }
 
@@ -126,7 +121,7 @@ impl Console {
         self.print(&document)
     }
 
-    /// Prints a cluster's JSON document. With several files, it takes one line and has a `file` field.
+    /// Prints a JSON document. With several files, it takes one line and has a `file` field.
     pub(super) fn print_document(self, document: &impl Serialize) -> Result<Exit, Vec<Finding>> {
         let Some(file) = self.file else { return self.print_json(&json::write(document)) };
         let mut document = json!(document);
@@ -230,6 +225,10 @@ impl LoginTerminal for Console {
 /// Returns the finding for a prompt that the operator declined. `report` prints it as a plain line, not as an error.
 pub(super) fn cancelled() -> Finding {
     Code::NotConfirmed.error("cancelled: nothing was changed")
+}
+
+pub(super) fn unwritable_result(error: io::Error) -> Finding {
+    Code::LocalSystemError.error("cannot write the result").detail(error)
 }
 
 /// Applies `--color`, which overrides the environment.

@@ -46,8 +46,7 @@ pub(super) fn run(args: &DoctorArgs, console: Console) -> Result<Exit, Vec<Findi
         return run_for_many(args, console);
     }
 
-    let wanted = args.file.first().map(|path| hosts::topology_with_login(path, &args.login));
-    let wanted = wanted.transpose()?;
+    let wanted = hosts::topology_with_login(args.file.first(), &args.login)?;
     print(block_on(diagnose(args, wanted.as_ref(), console))?, args, console)
 }
 
@@ -55,12 +54,8 @@ pub(super) fn run(args: &DoctorArgs, console: Console) -> Result<Exit, Vec<Findi
 /// the others.
 fn run_for_many(args: &DoctorArgs, console: Console) -> Result<Exit, Vec<Finding>> {
     let fleet = Fleet::read(&args.file, args.recursive)?;
-    fleet.name_skipped(console);
-    let has_several = fleet.at_least_one_cluster()?.len() > 1;
-    fleet::refuse_flags(&[
-        (args.connection.has_endpoints() && has_several, "--endpoints"),
-        (args.format == DoctorFormat::Html, "--format html"),
-    ])?;
+    fleet.clusters_to_contact(&args.connection, console)?;
+    fleet::refuse_flags(&[(args.format == DoctorFormat::Html, "--format html")])?;
 
     block_on(fleet.one_at_a_time(console, async |wanted, console| {
         let wanted = hosts::with_login(wanted.clone(), &args.login)?;
@@ -211,8 +206,9 @@ async fn measure(
     };
 
     if let Some(Err(other)) = named.map(|named| named.check_id(&before)) {
-        let hosts =
-            OptionFuture::from(source.map(|it| Box::pin(it.examine(None)))).await.transpose()?;
+        let hosts = OptionFuture::from(source.map(|it| Box::pin(it.examine(None, None))))
+            .await
+            .transpose()?;
         let sites = hosts.map_or_default(|it| it.evidence.sites());
         let work =
             Box::pin(with_keys(unfinished::work(wanted, Some(&before), sites), cluster)).await;

@@ -26,7 +26,7 @@ pub(super) fn run(
 
     if format == TextOrJson::Json {
         let codes: Value = shown.into_iter().map(as_json).collect();
-        return console.print_json(&format!("{:#}\n", json!({ "codes": codes })));
+        return console.print_document(&json!({ "codes": codes }));
     }
 
     let text = shown.join("\n");

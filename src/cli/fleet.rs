@@ -15,6 +15,8 @@ use futures_util::StreamExt as _;
 use futures_util::stream::iter;
 
 use crate::base::finding::{Code, Finding};
+use crate::cli::block_on;
+use crate::cli::connection::ConnectionFlags;
 use crate::cli::console::Console;
 use crate::cli::file::{self, LoadedTopology};
 use crate::model::topology::{self, TopologyContents};
@@ -27,7 +29,7 @@ pub(super) use one_at_a_time::failure_document;
 use order::RolloutOrder;
 use paths::PathPositions;
 pub(super) use paths::is_many;
-pub(crate) use paths::resolved;
+pub(crate) use paths::{from_working_directory, resolved};
 
 /// How many clusters are contacted concurrently.
 const AT_ONCE: usize = 16;
@@ -184,6 +186,18 @@ impl Fleet {
         Ok(clusters)
     }
 
+    /// Names what was skipped, and returns [`Self::at_least_one_cluster`]. Fails if several would share `--endpoints`.
+    pub(super) fn clusters_to_contact(
+        &self,
+        connection: &ConnectionFlags,
+        console: Console,
+    ) -> Result<Vec<&FleetFile>, Finding> {
+        self.name_skipped(console);
+        let files = self.at_least_one_cluster()?;
+        refuse_flags(&[(connection.has_endpoints() && files.len() > 1, "--endpoints")])?;
+        Ok(files)
+    }
+
     /// Reports the skipped directories, and the shared files that no file extends: such a file may be an unfinished
     /// cluster file.
     pub(crate) fn name_skipped(&self, console: Console) {
@@ -253,9 +267,13 @@ pub(super) fn refuse_flags(for_one_cluster: &[(bool, &str)]) -> Result<(), Findi
 
 /// Runs up to `AT_ONCE` tasks at a time, and returns their results in the original order. A cluster that does not
 /// answer does not delay the others.
-pub(super) async fn concurrently<T>(tasks: impl Iterator<Item: Future<Output = T>>) -> Vec<T> {
-    let numbered = tasks.enumerate().map(|(index, task)| async move { (index, task.await) });
-    let mut results: Vec<_> = iter(numbered).buffer_unordered(AT_ONCE).collect().await;
+pub(super) fn concurrently<T>(
+    tasks: impl Iterator<Item: Future<Output = T>>,
+) -> Result<Vec<T>, Vec<Finding>> {
+    let tasks = tasks.map(Box::pin).enumerate();
+    let numbered = tasks.map(|(index, task)| async move { (index, task.await) });
+    let mut results: Vec<_> =
+        block_on(async { Ok(iter(numbered).buffer_unordered(AT_ONCE).collect().await) })?;
     results.sort_by_key(|(index, _)| *index);
-    results.into_iter().map(|(_, result)| result).collect()
+    Ok(results.into_iter().map(|(_, result)| result).collect())
 }

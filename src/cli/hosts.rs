@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 use std::env;
-use std::path::{Path, absolute};
+use std::path::{Path, PathBuf, absolute};
 use std::sync::Arc;
 
 use crate::base::finding::{Code, Finding};
@@ -97,7 +97,7 @@ impl HostSource<'_> {
         cluster: Option<&Cluster>,
         why: &[Finding],
     ) -> Result<ExaminedHosts, Finding> {
-        let mut examined = self.examine(None).await?;
+        let mut examined = Box::pin(self.examine(None, None)).await?;
         let mut hints = why.iter().flat_map(|finding| &finding.help).map(StockHint::stored_as);
         if hints.any(|hint| hint == Some(StockHint::NameTrustedCertificate)) {
             // There is no client if etcd has rejected every certificate that was read from a host.
@@ -125,19 +125,12 @@ impl HostSource<'_> {
         {
             recorded = Some(SettingsBase { given, originals, ..SettingsBase::default() });
         }
-        Box::pin(self.examine_with(Some(live), recorded)).await
-    }
-
-    /// Reads the hosts, without the cluster's record of its settings.
-    pub(super) async fn examine(
-        self,
-        live: Option<&Observation>,
-    ) -> Result<ExaminedHosts, Finding> {
-        Box::pin(self.examine_with(live, None)).await
+        Box::pin(self.examine(Some(live), recorded)).await
     }
 
     /// Reads the hosts. Without a topology file, also derives the topology that `adopt` would write.
-    async fn examine_with(
+    /// `recorded` has the settings on the cluster's record, if that was read.
+    pub(super) async fn examine(
         self,
         live: Option<&Observation>,
         recorded: Option<SettingsBase>,
@@ -330,12 +323,12 @@ fn ssh_settings(login: &HostLoginFlags, topology: &Topology) -> Result<Ssh, Find
     Ok(Ssh { user: flags.user.or(of_file.user), config_file: config_file.or(of_file.config_file) })
 }
 
-/// Reads a topology file, and overrides its ssh settings with the flags.
+/// Reads the topology file, if there is one, and overrides its ssh settings with the flags.
 pub(super) fn topology_with_login(
-    path: &Path,
+    path: Option<&PathBuf>,
     login: &HostLoginFlags,
-) -> Result<LoadedTopology, Vec<Finding>> {
-    Ok(with_login(file::topology(path)?, login)?)
+) -> Result<Option<LoadedTopology>, Vec<Finding>> {
+    path.map(|path| Ok(with_login(file::topology(path)?, login)?)).transpose()
 }
 
 /// Overrides the ssh settings of a topology file with the flags.

@@ -55,12 +55,8 @@ impl CliInvocation {
     }
 
     /// Fills in this invocation's file and connection flags in the findings' commands, so that they can be pasted.
-    pub(super) fn complete(&self, findings: &mut [Finding]) {
-        self.complete_for(None, findings);
-    }
-
-    /// Like [`Self::complete`], but with `file` if the findings are about one of several files.
-    pub(super) fn complete_for(&self, file: Option<&str>, findings: &mut [Finding]) {
+    /// `file` is given if the findings are about one of several files.
+    pub(super) fn complete(&self, file: Option<&str>, findings: &mut [Finding]) {
         if findings.is_empty() {
             return;
         }

@@ -151,7 +151,7 @@ fn say_what_was_written(
     console.note(match key {
         ApplicationKey::New { .. } => format!("Give it to the application with {key_path} and \
             {cas}. Keep the key out of git."),
-        ApplicationKey::Present(_) | ApplicationKey::Requested(_) => format!("Give it to the \
+        ApplicationKey::Existing(_) => format!("Give it to the \
             application with {cas}. The key stays the same."),
         ApplicationKey::OfOldCertificate(_) => format!(
             "Give it to the application with {cas}. It is for the same key as before, which is not in that directory. \

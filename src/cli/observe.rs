@@ -45,14 +45,9 @@ pub(crate) fn record_fleet(
     args: &ObserveArgs,
     console: Console,
 ) -> Result<(Vec<RecordedCluster>, Exit), Vec<Finding>> {
-    fleet.name_skipped(console);
-    let files = fleet.at_least_one_cluster()?;
-    if files.len() > 1 {
-        fleet::refuse_flags(&[(args.connection.has_endpoints(), "--endpoints")])?;
-    }
-
-    let tasks = files.iter().map(|file| Box::pin(record_for_any_edit(file, args, console)));
-    let states = block_on(async { Ok(fleet::concurrently(tasks).await) })?;
+    let files = fleet.clusters_to_contact(&args.connection, console)?;
+    let states =
+        fleet::concurrently(files.iter().map(|file| record_for_any_edit(file, args, console)))?;
 
     let (mut clusters, mut exits) = (Vec::new(), Vec::new());
     for (file, state) in files.iter().zip(states) {

@@ -148,7 +148,7 @@ pub(super) fn report_for(
 
         console.invocation.fit(&mut report.findings);
         report.complete_commands(&console.invocation.connection_flags());
-        console.invocation.complete(&mut report.findings);
+        console.complete(&mut report.findings);
     } else {
         // A comment or a page is read elsewhere, where the logins and journals of this machine mean nothing.
         report.complete_commands(&[]);

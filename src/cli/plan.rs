@@ -5,13 +5,13 @@ mod file_planner;
 use std::path::Path;
 
 use crate::base::finding::{Code, Finding};
+use crate::cli::Exit;
 use crate::cli::args::{self, PlanOutputFormat};
 use crate::cli::console::Console;
 use crate::cli::fleet::{self, ChangedPaths, DuplicateDetector, FileNames, Fleet, FleetFile};
 use crate::cli::output::{PlanResults, fail};
 use crate::cli::planning::refuse_flags_for_one;
 use crate::cli::recordings::Recordings;
-use crate::cli::{Exit, block_on};
 use crate::plan::Plan;
 use crate::planner::draft::with_finding;
 use crate::report;
@@ -26,19 +26,16 @@ pub(super) fn run(args: &args::PlanArgs, console: Console) -> Result<Exit, Vec<F
     };
     fleet.name_skipped(console);
 
-    let files = match files_to_plan(&fleet, args, console) {
-        Ok(files) => files,
+    let opened = files_to_plan(&fleet, args, console)
+        .and_then(|files| Ok((recordings(&files, args)?, files)));
+    let (recordings, files) = match opened {
+        Ok(opened) => opened,
         Err(finding) => return fail_as_a_whole(finding, args, console),
     };
 
     let names = &FileNames::new(&fleet, &args.file);
-    let recordings = match recordings(&files, args) {
-        Ok(recordings) => recordings,
-        Err(finding) => return fail_as_a_whole(finding, args, console),
-    };
     let planners = files.iter().map(|file| FilePlanner::new(file, names, args));
-    let planning = planners.map(|it| Box::pin(it.plan(recordings.as_ref(), console)));
-    let plans = block_on(async { Ok(fleet::concurrently(planning).await) })?;
+    let plans = fleet::concurrently(planners.map(|it| it.plan(recordings.as_ref(), console)))?;
     let duplicates = find_duplicates(&plans, &files, &fleet);
     let plans = with_duplicates(plans, &files, &duplicates);
 

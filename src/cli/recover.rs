@@ -3,7 +3,6 @@
 pub(super) mod request;
 
 use crate::base::finding::{Finding, Severity};
-use crate::base::json;
 use crate::cli::args::{DataDirArgs, PlanOutputFormat, RecoverArgs, SalvageArgs};
 use crate::cli::connection::Overrides;
 use crate::cli::console::Console;
@@ -38,7 +37,7 @@ pub(super) fn run(args: &RecoverArgs, console: Console) -> Result<Exit, Vec<Find
         if let Some(unfinished) = lost.unfinished_restore(&plan, &wanted) {
             unfinished.report_in(&mut report.findings, Severity::Warning);
         }
-        console.invocation.complete(&mut report.findings);
+        console.complete(&mut report.findings);
         console.print(&text(&report, depth))?;
     } else {
         print(&plan, args.output.format, args.output.verbose, console)?;
@@ -79,7 +78,8 @@ fn plan(
 
 /// Names the command that performs an accepted plan.
 fn how_to_apply(plan: &Plan, lost: &LostCluster, args: &RecoverArgs, console: Console) -> String {
-    let command = |start, left_out| console.invocation.command_line(start, left_out);
+    let command =
+        |start: &[&str], left_out: &[&str]| console.invocation.command_line(start, left_out);
     if let Some(out) = &args.out {
         let left_out = [
             "file",
@@ -94,7 +94,7 @@ fn how_to_apply(plan: &Plan, lost: &LostCluster, args: &RecoverArgs, console: Co
         ];
         return format!(
             "To apply it: `{}`",
-            console.invocation.command_line(&["apply", &out.to_string_lossy()], &left_out)
+            command(&["apply", &out.to_string_lossy()], &left_out)
         );
     }
 
@@ -111,7 +111,7 @@ fn how_to_apply(plan: &Plan, lost: &LostCluster, args: &RecoverArgs, console: Co
 /// Runs `etcdplan inspect`: prints a JSON description of a data directory, for operators and for `recover --disk`.
 pub(super) fn inspect_disk(args: &DataDirArgs, console: Console) -> Result<Exit, Vec<Finding>> {
     let disk = inspection(&args.dir, args.wal_dir.as_deref())?;
-    console.print_json(&json::write(&disk))
+    console.print_document(&disk)
 }
 
 /// Runs `etcdplan salvage`: replays a data directory's log into its database, either in a new file or in place.

@@ -55,8 +55,7 @@ fn list(args: &ShowArgs, console: Console) -> Result<Exit, Vec<Finding>> {
     runs.sort_by(|one, other| one.started_at.cmp(&other.started_at));
 
     if args.output.format == PlanOutputFormat::Json {
-        let document = json!({ "formatVersion": OUTPUT_VERSION, "runs": runs });
-        return console.print_json(&format!("{document:#}\n"));
+        return console.print_document(&json!({ "formatVersion": OUTPUT_VERSION, "runs": runs }));
     }
     if runs.is_empty() {
         console.note(format!("No run is recorded in `{}`.", journal::folder()?.display()));

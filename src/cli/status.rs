@@ -34,8 +34,7 @@ pub(super) fn run(args: &args::StatusArgs, console: Console) -> Result<Exit, Vec
         return run_for_many(args, console);
     }
 
-    let wanted = args.file.first().map(|path| hosts::topology_with_login(path, &args.login));
-    let wanted = wanted.transpose()?;
+    let wanted = hosts::topology_with_login(args.file.first(), &args.login)?;
     let wanted = wanted.as_ref();
 
     if let Some(interval) = args.watch {
@@ -73,15 +72,10 @@ pub(super) fn run(args: &args::StatusArgs, console: Console) -> Result<Exit, Vec
 /// Prints the status of several clusters: one line each, or their metrics.
 fn run_for_many(args: &args::StatusArgs, console: Console) -> Result<Exit, Vec<Finding>> {
     let fleet = Fleet::read(&args.file, args.recursive)?;
-    fleet.name_skipped(console);
-    let files = fleet.at_least_one_cluster()?;
-    fleet::refuse_flags(&[
-        (args.connection.has_endpoints() && files.len() > 1, "--endpoints"),
-        (args.watch.is_some(), "--watch"),
-    ])?;
+    let files = fleet.clusters_to_contact(&args.connection, console)?;
+    fleet::refuse_flags(&[(args.watch.is_some(), "--watch")])?;
 
-    let examining = files.iter().map(|file| Box::pin(examine_file(file, args, console)));
-    let mut all = block_on(async { Ok(fleet::concurrently(examining).await) })?;
+    let mut all = fleet::concurrently(files.iter().map(|file| examine_file(file, args, console)))?;
     add_duplicates(&mut all, &files, &fleet);
 
     let exit_of = |file: &FleetClusterStatus| file.status.as_ref().map_or(Exit::Error, exit);
@@ -166,7 +160,7 @@ fn fleet_document(file: &FleetFile, cluster: &FleetClusterStatus) -> Value {
 
 fn as_text(status: &ClusterStatus, verbose: bool, console: Console) -> String {
     let mut report = status.report();
-    console.invocation.complete(&mut report.findings);
+    console.complete(&mut report.findings);
 
     let is_latest = report.findings.iter().all(|it| !it.is(Code::UnfinishedApply));
     if let Some(last) = status.live.last_apply.as_ref().filter(|last| last.finished && is_latest) {

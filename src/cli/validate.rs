@@ -66,8 +66,7 @@ pub(super) fn run(args: &ValidateArgs, console: Console) -> Result<Exit, Vec<Fin
     }
 
     if args.format == ValidateFormat::Json {
-        let document = json!({ "findings": all, "diagnostics": diagnostics(&all) });
-        console.print_json(&format!("{document:#}\n"))?;
+        console.print_document(&json!({ "findings": all, "diagnostics": diagnostics(&all) }))?;
     }
     Ok(Exit::after(&all))
 }

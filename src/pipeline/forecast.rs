@@ -38,14 +38,13 @@ pub(super) struct MergeForecast {
 
 impl MergeForecast {
     /// Predicts the run after the merge of pull request `number`.
-    pub(super) fn new<'j>(
+    pub(super) fn new(
         number: u64,
         planned: &PullRequestPlans<'_>,
         fleet: &Fleet,
-        mut reviews: ReviewFinder<'j>,
-        job: &'j CiJob,
+        mut reviews: ReviewFinder<'_>,
     ) -> Result<Self, Finding> {
-        let (mut forecast, stages) = (Self::default(), &planned.stages);
+        let (mut forecast, stages, job) = (Self::default(), &planned.stages, reviews.job);
         if planned.is_recorded {
             // A recording may hide a pending change. Its comment does not.
             reviews.ask_about_earlier_changes(1, &fleet.clusters())?;
@@ -54,11 +53,9 @@ impl MergeForecast {
         let mut targets = targets.collect::<Result<Vec<_>, _>>()?;
         let later = later_clusters(&targets, fleet, &mut reviews)?;
 
-        let mut reverts = RevertFinder::new(job, &mut reviews);
-        reverts.hold_reverted_changes(
-            fleet,
-            stages.iter().map(|stage| stage.file).zip(&mut targets),
-        )?;
+        let mut reverts = RevertFinder::new(&mut reviews);
+        let clusters = stages.iter().map(|stage| stage.file).zip(&mut targets);
+        reverts.hold_reverted_changes(fleet, clusters)?;
 
         for (request, position) in fixed_rollouts(&targets, &own_verdicts(&targets, &later)) {
             // Fully reverting a change in staging must not resume its rollout to production.
@@ -79,7 +76,7 @@ impl MergeForecast {
             stages.iter().zip(&targets).zip(own_verdicts(&targets, &later))
         {
             let file = span(&stage.file.path.to_string_lossy());
-            let mut sentences = Vec::from_iter(forecast.add(&file, target, verdict, &reviews, job));
+            let mut sentences = Vec::from_iter(forecast.add(&file, target, verdict, &reviews));
             let is_stopped = matches!(verdict, RolloutDecision::Stop(_));
             if !sentences.is_empty() && is_stopped && stage.may_be_down() {
                 sentences.push(IF_CLUSTER_IS_DOWN.to_owned());
@@ -131,8 +128,8 @@ impl MergeForecast {
         target: &RolloutCluster,
         verdict: RolloutDecision,
         reviews: &ReviewFinder<'_>,
-        job: &CiJob,
     ) -> Option<String> {
+        let job = reviews.job;
         let earlier = target.open_reviews().skip(target.is_in_push.into());
         let open: BTreeSet<_> = earlier.filter_map(|review| review.request).collect();
         let awaited: BTreeSet<_> =

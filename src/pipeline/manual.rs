@@ -15,9 +15,9 @@ pub(super) fn run(args: &ApplyArgs, job: &CiJob, console: Console) -> Result<Exi
     let recorder = ResultRecorder::start(ResultFormat::Text, None, console)?;
     let fleet = Fleet::for_rollout(&args.file, args.recursive)?;
     let mut rollout = several::survey(&fleet, args, console)?;
-    job.summarize(&several::results(rollout.stages.iter()).render(
+    job.summarize(&several::render_plans(
+        rollout.stages.iter(),
         PlanOutputFormat::Markdown,
-        false,
         console,
     ));
 

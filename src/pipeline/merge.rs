@@ -134,7 +134,7 @@ impl<'a> ApplyJobRun<'a> {
             }
         }
 
-        let reverts = find_reverts(job, fleet, &mut rollout.stages, &mut reviews)?;
+        let reverts = find_reverts(fleet, &mut rollout.stages, &mut reviews)?;
         rollout.later = other_jobs::later_clusters(&rollout.targets(), fleet, &mut reviews)?;
 
         let (mut stops, mut resumed, begun) = (BTreeMap::new(), BTreeSet::new(), BTreeSet::new());
@@ -204,7 +204,7 @@ impl<'a> ApplyJobRun<'a> {
         self.reviews.newer = newer;
         let current = self.rollout.stages.iter_mut().filter(|stage| !stage.target.is_outdated);
         let clusters = current.map(|stage| (stage.file, &mut stage.target));
-        RevertFinder::new(self.job, &mut self.reviews).hold_reverted_changes(self.fleet, clusters)
+        RevertFinder::new(&mut self.reviews).hold_reverted_changes(self.fleet, clusters)
     }
 
     /// Records the start of the apply in each pull request that the cluster at `index` is about to receive. This comes
@@ -227,20 +227,17 @@ impl<'a> ApplyJobRun<'a> {
 }
 
 /// Holds back the changes that an earlier cluster has reverted, and returns the reverts in the job's own clusters.
-fn find_reverts<'j>(
-    job: &'j CiJob,
+fn find_reverts(
     fleet: &Fleet,
     stages: &mut [RolloutStage<'_>],
-    reviews: &mut ReviewFinder<'j>,
+    reviews: &mut ReviewFinder<'_>,
 ) -> Result<Reverts, Finding> {
     let unfinished = reviews.requests.iter().filter(|(_, request)| request.is_unfinished());
     let unfinished: Vec<_> = unfinished.map(|(number, _)| *number).collect();
 
-    let mut finder = RevertFinder::new(job, reviews);
-    finder.hold_reverted_changes(
-        fleet,
-        stages.iter_mut().map(|stage| (stage.file, &mut stage.target)),
-    )?;
+    let mut finder = RevertFinder::new(reviews);
+    let clusters = stages.iter_mut().map(|stage| (stage.file, &mut stage.target));
+    finder.hold_reverted_changes(fleet, clusters)?;
 
     let mut reverts = Reverts::new();
     for number in unfinished {

@@ -46,7 +46,7 @@ pub(super) fn run(
         check_queue(number, &planned, job)?
     } else {
         let forecast =
-            fleet.as_ref().ok().map(|it| MergeForecast::new(number, &planned, it, reviews, job));
+            fleet.as_ref().ok().map(|it| MergeForecast::new(number, &planned, it, reviews));
         let forecast = forecast.transpose()?.unwrap_or_default();
         comment_on(number, &mut planned, &forecast, args, job)?
     };

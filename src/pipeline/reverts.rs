@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use crate::base::finding::Finding;
 use crate::base::input::Input;
 use crate::cli::file::ExtendedFiles;
-use crate::cli::fleet::{Fleet, FleetFile, resolved};
+use crate::cli::fleet::{Fleet, FleetFile, from_working_directory, resolved};
 use crate::model::topology::{SharedFiles, merged_values};
 use crate::pipeline::history::path_after;
 use crate::pipeline::job::CiJob;
@@ -17,7 +17,6 @@ use crate::plan::reviews::revert::{FileHistory, RevertExtent, TopologyValues};
 
 /// Detects reverts of a merged pull request by comparing the topologies before it, after it and now.
 pub(super) struct RevertFinder<'r, 'j> {
-    job: &'j CiJob,
     reviews: &'r mut ReviewFinder<'j>,
     commits: BTreeMap<String, CommittedFiles<'j>>,
 }
@@ -33,8 +32,8 @@ struct CommittedFiles<'j> {
 }
 
 impl<'r, 'j> RevertFinder<'r, 'j> {
-    pub(super) const fn new(job: &'j CiJob, reviews: &'r mut ReviewFinder<'j>) -> Self {
-        Self { job, reviews, commits: BTreeMap::new() }
+    pub(super) const fn new(reviews: &'r mut ReviewFinder<'j>) -> Self {
+        Self { reviews, commits: BTreeMap::new() }
     }
 
     /// Marks the pending changes that were reverted in an earlier cluster, unless a person has released them.
@@ -47,7 +46,9 @@ impl<'r, 'j> RevertFinder<'r, 'j> {
         for (file, target) in clusters {
             for number in target.awaited_requests().collect::<Vec<_>>() {
                 let Some(request) = self.reviews.requests.get(&number) else { continue };
-                if request.is_released_by(self.job) || self.reviews.since(number).next().is_none() {
+                if request.is_released_by(self.reviews.job)
+                    || self.reviews.since(number).next().is_none()
+                {
                     continue;
                 }
 
@@ -104,8 +105,8 @@ impl<'r, 'j> RevertFinder<'r, 'j> {
                     && let Some(theirs) = self.history(number, base, other)?
                     && own.keeps_change_reverted_in(&theirs)
                 {
-                    let path = other.path.strip_prefix(resolved(".".as_ref()));
-                    return Ok(Some(path.unwrap_or(&other.path).to_string_lossy().into_owned()));
+                    let path = from_working_directory(&other.path);
+                    return Ok(Some(path.to_string_lossy().into_owned()));
                 }
             }
         }
@@ -144,7 +145,7 @@ impl<'r, 'j> RevertFinder<'r, 'j> {
 
     fn files_of(&mut self, commit: String) -> &mut CommittedFiles<'j> {
         self.commits.entry(commit.clone()).or_insert_with(|| CommittedFiles {
-            job: self.job,
+            job: self.reviews.job,
             commit,
             contents: BTreeMap::new(),
             topologies: BTreeMap::new(),

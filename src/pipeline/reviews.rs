@@ -22,7 +22,7 @@ const REBASED: usize = 20;
 
 /// A branch's history, with a cache of the pull requests and comments fetched from GitHub or GitLab.
 pub(super) struct ReviewFinder<'j> {
-    job: &'j CiJob,
+    pub job: &'j CiJob,
     pub commits: Vec<Commit>,
     /// The commits that are newer than `commits`: those of the pull request being planned, or those pushed since the
     /// run began.

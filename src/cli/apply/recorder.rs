@@ -14,21 +14,24 @@ use crate::cli::apply::ApplyResult;
 use crate::cli::console::{Console, FinalResult};
 
 /// Collects each cluster's result during `apply`, so that the results can be printed even after an error or a signal.
-#[derive(Debug)]
+///
+/// The default one records nothing and handles no signals, for the text output of one cluster.
+#[derive(Debug, Default)]
 pub(crate) struct ResultRecorder(Mutex<RecorderState>);
 
 /// How the results of `apply` are printed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum ResultFormat {
     /// One document, for one cluster.
     Document,
     /// One line of JSON for each cluster.
     Lines,
     /// The results are not printed. Only a rollout reads them.
+    #[default]
     Text,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct RecorderState {
     form: ResultFormat,
     results: Vec<ApplyResult>,
@@ -40,9 +43,10 @@ struct RecorderState {
 }
 
 /// The phase of the command, which decides how a signal is handled.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum RecorderPhase {
     /// No plan is being executed, so a signal ends the program at once.
+    #[default]
     Idle,
     /// A plan is being executed, and its run handles signals itself.
     Running,
@@ -60,15 +64,8 @@ impl ResultRecorder {
         console: Console,
     ) -> Result<&'static Self, Finding> {
         let results = vec![ApplyResult::new(expected_id)];
-        let state = RecorderState {
-            form,
-            results,
-            turn: Some(0),
-            phase: RecorderPhase::Idle,
-            is_cancelled: false,
-        };
-        let state = Mutex::new(state);
-        let recorder: &Self = Box::leak(Box::new(Self(state)));
+        let state = RecorderState { form, results, turn: Some(0), ..RecorderState::default() };
+        let recorder: &Self = Box::leak(Box::new(Self(Mutex::new(state))));
 
         let failed = |error| Code::LocalSystemError.error(error);
         let runtime = Builder::new_current_thread().enable_io().build().map_err(failed)?;
@@ -93,15 +90,21 @@ impl ResultRecorder {
         Ok(recorder)
     }
 
-    /// Creates a recorder that records nothing and handles no signals, for the text output of one cluster.
-    pub(super) const fn unused() -> Self {
-        Self(Mutex::new(RecorderState {
-            form: ResultFormat::Text,
-            results: Vec::new(),
-            turn: None,
-            phase: RecorderPhase::Idle,
-            is_cancelled: false,
-        }))
+    /// Runs `apply` with a console that records its findings here, and then prints the results.
+    pub(super) fn print_after(
+        &'static self,
+        console: Console,
+        apply: impl FnOnce(Console) -> Result<Exit, Vec<Finding>>,
+    ) -> Exit {
+        let recording = Console { final_result: Some(self), ..console };
+        let exit = apply(recording).unwrap_or_else(|findings| recording.fail(&findings));
+
+        self.end_turns();
+        self.record(|result| result.set_exit(exit));
+        // The exit code describes the cluster, so a failure to print the result does not change it.
+        let printed = self.state().print(exit, console);
+        console.report(&printed.err().unwrap_or_default());
+        exit
     }
 
     pub(super) fn set_clusters(&self, results: Vec<ApplyResult>) {
@@ -163,14 +166,6 @@ impl ResultRecorder {
     pub(super) fn needs_health(&self) -> bool {
         let state = self.state();
         state.phase == RecorderPhase::Idle && state.turn.is_some()
-    }
-
-    pub(super) fn print(&self, exit: Exit, console: Console) {
-        self.end_turns();
-        self.record(|result| result.set_exit(exit));
-        // The exit code describes the cluster, so a failure to print the result does not change it.
-        let printed = self.state().print(exit, console);
-        console.report(&printed.err().unwrap_or_default());
     }
 
     /// Handles a signal by cancelling further applies. In the idle phase, also prints the results and exits, because

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 
 use crate::base::finding::{Code, Finding, Severity};
 use crate::base::text::Text;
+use crate::cli::Exit;
 use crate::cli::apply::recorder::ResultRecorder;
 use crate::cli::apply::{ApplyResult, apply_one};
 use crate::cli::args::{ApplyArgs, ChangeIds, ChangeRequestFlags, HostFlags};
@@ -15,7 +16,6 @@ use crate::cli::console::Console;
 use crate::cli::fleet::{self, Fleet, FleetFile};
 use crate::cli::plan::{find_duplicates, with_duplicates};
 use crate::cli::planning::{plan_file, request};
-use crate::cli::{Exit, block_on};
 use crate::live::backend::records::last_apply;
 use crate::model::record::last_change::LastChange;
 use crate::model::record::reviewed_scope::ReviewedScope;
@@ -72,8 +72,7 @@ impl<'f> Rollout<'f> {
         files: &[&'f FleetFile],
         see: impl AsyncFn(&'f FleetFile) -> Result<SurveyedCluster, Vec<Finding>>,
     ) -> Result<Self, Vec<Finding>> {
-        let tasks = files.iter().map(|file| Box::pin(see(file)));
-        let surveys = block_on(async { Ok(fleet::concurrently(tasks).await) })?;
+        let surveys = fleet::concurrently(files.iter().map(|file| see(file)))?;
 
         let plans =
             surveys.iter().map(|it| it.as_ref().map(|it| it.plan.clone()).map_err(Clone::clone));
@@ -83,22 +82,12 @@ impl<'f> Rollout<'f> {
 
         let mut stages = Vec::new();
         for ((file, plan), surveyed) in files.iter().zip(plans).zip(surveys) {
-            let mut stage = RolloutStage {
-                file,
-                plan,
-                target: RolloutCluster::default(),
-                stamp: None,
-                turn: None,
-                is_checked: false,
-            };
-            if let Ok(surveyed) = surveyed {
-                stage.stamp.clone_from(&surveyed.stamp);
-                stage.is_checked = surveyed.is_checked;
-                if let Ok(plan) = &stage.plan {
-                    stage.target.live = Some(surveyed.into_state(plan));
-                }
-            }
-            stages.push(stage);
+            let surveyed = surveyed.ok();
+            let stamp = surveyed.as_ref().and_then(|it| it.stamp.clone());
+            let is_checked = surveyed.as_ref().is_some_and(|it| it.is_checked);
+            let live = surveyed.zip(plan.as_ref().ok()).map(|(it, plan)| it.into_state(plan));
+            let target = RolloutCluster { live, ..RolloutCluster::default() };
+            stages.push(RolloutStage { file, plan, target, stamp, turn: None, is_checked });
         }
 
         Ok(Self { stages, later: Vec::new(), stop: None, passed: 0 })
@@ -169,9 +158,13 @@ impl<'f> Rollout<'f> {
         rows.collect()
     }
 
+    /// Returns the cluster at which the rollout stopped, and the reason.
+    pub(crate) fn stopped_stage(&self) -> Option<(&RolloutStage<'f>, StopReason)> {
+        self.stop.and_then(|(index, cause)| Some((self.stages.get(index)?, cause)))
+    }
+
     pub(crate) fn exit(&self) -> Exit {
-        let stop = self.stop.and_then(|(index, cause)| Some((self.stages.get(index)?, cause)));
-        let Some((stage, cause)) = stop else {
+        let Some((stage, cause)) = self.stopped_stage() else {
             let is_cut_short = !self.verdicts().into_iter().all(RolloutDecision::is_settled);
             return if is_cut_short { Exit::Partial } else { Exit::Done };
         };
@@ -360,8 +353,7 @@ impl SurveyedCluster {
             plan_file(wanted, request, flags, patience, (cluster, machines), console).await?;
 
         let record = last_apply::read_with_intent(cluster, &plan.base).await?;
-        let intent = record.unfinished(&plan.base).filter(|_| plan.needs_run());
-        let continued = continued_changes(&plan, intent);
+        let continued = continued_changes(&plan, record.unfinished(&plan.base));
         let last_change = record.change;
         let stamp = record.unread.is_none().then(|| LastChange::stamp(last_change.as_ref()));
 
@@ -386,13 +378,9 @@ impl SurveyedCluster {
         Self {
             last_change: last_change.clone(),
             stamp: evidence.unread_keys.is_none().then(|| LastChange::stamp(last_change.as_ref())),
-            continued: continued_changes(
-                &plan,
-                evidence.intent.as_ref().filter(|_| plan.needs_run()),
-            ),
+            continued: continued_changes(&plan, evidence.intent.as_ref()),
             has_different_data: plan.requires().divergence.is_some(),
-            is_checked: false,
-            plan,
+            ..Self::without_history(plan)
         }
     }
 
@@ -433,5 +421,6 @@ impl SurveyedCluster {
 
 /// Returns the ids of the interrupted changes that a plan continues.
 fn continued_changes(plan: &Plan, intent: Option<&Intent>) -> Vec<String> {
+    let intent = intent.filter(|_| plan.needs_run());
     intent.map_or_default(|it| plan.continued_scopes(it)).iter().map(ReviewedScope::id).collect()
 }

@@ -22,10 +22,7 @@ pub(super) fn run(args: &ApplyArgs, console: Console) -> Result<Exit, Vec<Findin
     let form =
         if args.format == TextOrJson::Json { ResultFormat::Lines } else { ResultFormat::Text };
     let recorder = ResultRecorder::start(form, None, console)?;
-    let recording = Console { final_result: Some(recorder), ..console };
-    let exit = apply_all(args, recorder, recording).unwrap_or_else(|why| recording.fail(&why));
-    recorder.print(exit, console);
-    Ok(exit)
+    Ok(recorder.print_after(console, |console| apply_all(args, recorder, console)))
 }
 
 fn apply_all(
@@ -94,8 +91,13 @@ pub(crate) fn survey<'f>(
     Ok(rollout)
 }
 
-pub(crate) fn results<'s>(stages: impl Iterator<Item = &'s RolloutStage<'s>>) -> PlanResults {
-    results_with(stages, Plan::clone)
+/// Renders the initial plans of these clusters as one document.
+pub(crate) fn render_plans<'s>(
+    stages: impl Iterator<Item = &'s RolloutStage<'s>>,
+    format: PlanOutputFormat,
+    console: Console,
+) -> String {
+    results_with(stages, Plan::clone).render(format, false, console)
 }
 
 fn results_with<'s>(
@@ -127,9 +129,7 @@ pub(crate) fn roll_out(
         let shown = expected_id(stage, index, args).map(|id| ReviewedPlan {
             id,
             is_change: true,
-            footprint: None,
-            stamp: None,
-            members: None,
+            ..ReviewedPlan::default()
         });
         stage.target.reviews = vec![Review { shown, ..Review::default() }];
         stage.target.is_in_push = true;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use tokio::signal::unix::{SignalKind, signal};
+use tokio::signal::unix::SignalKind;
 use tokio::sync::watch;
 
 use crate::apply::RunOptions;
@@ -13,7 +13,6 @@ use crate::apply::phases::Desk;
 use crate::apply::without_run::Consent;
 use crate::base::finding::{Code, Finding, Severity};
 use crate::base::text::Text;
-use crate::cli::activity;
 use crate::cli::apply::confirmation::{agrees, check_was_confirmed, confirm};
 use crate::cli::apply::{ApplyInput, ClusterApply};
 use crate::cli::args::PlanOutputFormat;
@@ -21,6 +20,7 @@ use crate::cli::console::Console;
 use crate::cli::output::print;
 use crate::cli::progress::ProgressView;
 use crate::cli::recover::request::saved_backup;
+use crate::cli::{activity, listen};
 use crate::diagnosis::unfinished::UnfinishedApply;
 use crate::live::drivers::Machines;
 use crate::live::etcd::Cluster;
@@ -145,7 +145,6 @@ impl Desk for Terminal<'_> {
 
 /// Counts Ctrl-C presses. SIGTERM and SIGHUP raise the count to 1 at most, so they never abort a step.
 fn count_interrupts(console: Console) -> Result<watch::Receiver<u32>, Finding> {
-    let listen = |kind| signal(kind).map_err(|error| Code::LocalSystemError.error(error));
     let mut interrupt = listen(SignalKind::interrupt())?;
     let mut terminate = listen(SignalKind::terminate())?;
     let mut hang_up = listen(SignalKind::hangup())?;

@@ -130,7 +130,7 @@ fn print(
     console.report(&findings);
     if format == TextOrJson::Json {
         let document = json!({ "formatVersion": OUTPUT_VERSION, "backups": good, "bad": bad });
-        console.print_json(&format!("{document:#}\n"))?;
+        console.print_document(&document)?;
     } else if files > 0 {
         console.print(&good.iter().map(VerifiedBackup::text).collect::<String>())?;
         // A backup that this etcd cannot restore may still be intact, so it is not counted as bad.

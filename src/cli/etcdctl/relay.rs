@@ -10,11 +10,13 @@ use tokio::fs::File;
 use tokio::io::{
     AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWriteExt as _, BufReader, copy,
 };
-use tokio::signal::unix::{SignalKind, signal};
+use tokio::signal::unix::SignalKind;
 use tokio::time::timeout;
 
 use crate::base::finding::{Code, Finding};
+use crate::cli::console::unwritable_result;
 use crate::cli::etcdctl::command::{ExpectedInput, empty_login};
+use crate::cli::listen;
 use crate::live::drivers::{EtcdctlInput, RunningEtcdctl};
 
 /// How long etcdctl may take to end after Ctrl-C. `lock` and `elect` first give up their key.
@@ -34,8 +36,8 @@ pub(super) async fn until_it_ends(
     expected: ExpectedInput,
 ) -> Result<u8, Finding> {
     let failed = |error: io::Error| Code::LocalSystemError.error(error);
-    let mut interrupt = signal(SignalKind::interrupt()).map_err(failed)?;
-    let mut terminate = signal(SignalKind::terminate()).map_err(failed)?;
+    let mut interrupt = listen(SignalKind::interrupt())?;
+    let mut terminate = listen(SignalKind::terminate())?;
     let RunningEtcdctl { mut input, mut output, errors, end } = running;
     let (mut stdout, stderr) =
         (stream(io::stdout()).map_err(failed)?, stream(io::stderr()).map_err(failed)?);
@@ -49,9 +51,7 @@ pub(super) async fn until_it_ends(
         match tokio::try_join!(copy(&mut output, &mut stdout), of_errors) {
             Ok(_) => end.status().await,
             Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(BROKEN_PIPE),
-            Err(error) => {
-                Err(Code::LocalSystemError.error("cannot write the result").detail(error))
-            }
+            Err(error) => Err(unwritable_result(error)),
         }
     });
 

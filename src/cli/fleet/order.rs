@@ -6,7 +6,9 @@ use crate::base::finding::{Code, Finding};
 use crate::base::input::{Input, decode};
 use crate::cli::file;
 use crate::cli::fleet::FleetFile;
-use crate::cli::fleet::paths::{PathPositions, in_resolved_folder, resolved};
+use crate::cli::fleet::paths::{
+    PathPositions, from_working_directory, in_resolved_folder, resolved,
+};
 use crate::report::code;
 
 const NAME: &str = "etcdplan-order.txt";
@@ -92,5 +94,5 @@ impl RolloutOrder {
 
 /// Formats a resolved path as code, relative to the working directory if it is below that.
 fn from_here(path: &Path) -> String {
-    code(path.strip_prefix(resolved(".".as_ref())).unwrap_or(path).display())
+    code(from_working_directory(path).display())
 }

@@ -33,6 +33,11 @@ pub(crate) fn resolved(path: &Path) -> PathBuf {
     path.canonicalize().unwrap_or_else(|_| in_resolved_folder(path))
 }
 
+/// Makes a resolved path relative to the working directory, if it is below that.
+pub(crate) fn from_working_directory(path: &Path) -> &Path {
+    path.strip_prefix(resolved(".".as_ref())).unwrap_or(path)
+}
+
 /// Like [`resolved`], but a link to a file keeps its own name.
 pub(super) fn in_resolved_folder(path: &Path) -> PathBuf {
     let path = absolute(path).unwrap_or_default();

@@ -33,20 +33,16 @@ pub(super) enum ApplicationKey {
         pem: String,
         public: Vec<u8>,
     },
-    /// The key file exists.
-    Present(Vec<u8>),
-    /// From `--csr`.
-    Requested(Vec<u8>),
+    /// The key file exists, or the key is from `--csr`.
+    Existing(Vec<u8>),
     /// Only the old certificate is here, as in a repository.
     OfOldCertificate(Vec<u8>),
 }
 
 impl ApplicationKey {
     pub(super) fn public(&self) -> &[u8] {
-        let (Self::New { public, .. }
-        | Self::Present(public)
-        | Self::Requested(public)
-        | Self::OfOldCertificate(public)) = self;
+        let (Self::New { public, .. } | Self::Existing(public) | Self::OfOldCertificate(public)) =
+            self;
         public
     }
 }
@@ -114,8 +110,7 @@ impl ApplicationFiles {
             (Some(requested), Some(present), _) if requested != present => {
                 Err(not_ours(&self.key, "is not the key of the request"))
             }
-            (Some(requested), ..) => Ok(ApplicationKey::Requested(requested)),
-            (None, Some(present), _) => Ok(ApplicationKey::Present(present)),
+            (Some(key), ..) | (None, Some(key), _) => Ok(ApplicationKey::Existing(key)),
             (None, None, Some(of_old)) => Ok(ApplicationKey::OfOldCertificate(of_old)),
             (None, None, None) => {
                 let (pem, public) = new_key()

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use crate::base::finding::Finding;
-use crate::cli::fleet::resolved;
+use crate::cli::fleet::from_working_directory;
 use crate::pipeline::merge::ApplyJobRun;
 use crate::pipeline::merge::outcome::ApplyJobOutcome;
 use crate::pipeline::other_jobs::waiting_files;
@@ -144,7 +144,7 @@ impl ApplyJobRun<'_> {
                 RolloutDecision::Done => Some(&mut update.unchanged),
                 _ => is_newly_used_up.then_some(&mut update.used_up),
             };
-            let file = path.strip_prefix(resolved(".".as_ref())).unwrap_or(path).to_string_lossy();
+            let file = from_working_directory(path).to_string_lossy();
             let position = position_of(&comment, path)
                 .or_else(|| positions.is_some().then(|| comment.add_file(&file)));
             if let Some(positions) = positions {
@@ -200,11 +200,10 @@ impl ApplyJobRun<'_> {
 
     /// Whether the job stopped because this pull request's change was reverted in an earlier cluster.
     fn is_held_by_revert(&self, number: u64) -> bool {
-        let Some((index, StopReason::Reverted)) = self.rollout.stop else { return false };
-        let stage = self.rollout.stages.get(index);
-        stage.is_some_and(|stage| {
-            stage.target.held_reviews().any(|review| review.request == Some(number))
-        })
+        let Some((stage, StopReason::Reverted)) = self.rollout.stopped_stage() else {
+            return false;
+        };
+        stage.target.held_reviews().any(|review| review.request == Some(number))
     }
 
     /// Fetches the job's comment and its id again, because another job may have written its result meanwhile. If there
@@ -222,22 +221,8 @@ impl ApplyJobRun<'_> {
     /// Builds a comment update with this state and text, which records no stop and no cluster as done.
     fn update(&self, number: u64, state: JobResultState, text: String) -> JobResultUpdate<'_> {
         let (job, run) = (self.job.files.as_str(), self.job.run.as_str());
-        let (applied, unchanged, used_up, ended, stop, may_resume) = Default::default();
         let leaves_clusters = !self.outside(number).is_empty();
-        JobResultUpdate {
-            job,
-            run,
-            state,
-            applied,
-            unchanged,
-            used_up,
-            ended,
-            stop,
-            may_resume,
-            is_held: false,
-            leaves_clusters,
-            text,
-        }
+        JobResultUpdate { job, run, state, leaves_clusters, text, ..JobResultUpdate::default() }
     }
 
     /// Returns the job's clusters for which a pull request has an open review. The list is empty for a pull request

@@ -43,10 +43,8 @@ impl ApplyJobRun<'_> {
     pub(super) fn outcome(&self, interruption: Option<JobInterruption>) -> ApplyJobOutcome {
         let (mut exit, resume) = (self.rollout.exit(), self.how_to_resume("re-run this job"));
         let (mut end, mut headline) = (JobEnd::Failed, "The rollout has stopped");
-        let stop =
-            self.rollout.stop.and_then(|(at, cause)| Some((self.rollout.stages.get(at)?, cause)));
 
-        let next_step = match (interruption, stop) {
+        let next_step = match (interruption, self.rollout.stopped_stage()) {
             // The last step may have finished, but the cancel was also meant for the later jobs.
             (Some(JobInterruption::Cancel), _) => {
                 headline = "The rollout was cancelled";
@@ -78,12 +76,8 @@ impl ApplyJobRun<'_> {
                 }
             }
             (None, None) => {
-                return ApplyJobOutcome {
-                    exit,
-                    end: JobEnd::Succeeded,
-                    rows: self.rollout.rows(),
-                    failure: None,
-                };
+                let rows = self.rollout.rows();
+                return ApplyJobOutcome { exit, end: JobEnd::Succeeded, rows, failure: None };
             }
         };
 
@@ -93,7 +87,7 @@ impl ApplyJobRun<'_> {
 
     /// Writes the outcome to the job's log, summary, outputs and annotations.
     pub(super) fn report(&self, ApplyJobOutcome { rows, failure, .. }: &ApplyJobOutcome) {
-        let (job, outside) = (self.job, self.left_to_other_jobs());
+        let (job, console, outside) = (self.job, self.console, self.left_to_other_jobs());
         let due =
             self.rollout.stages.iter().zip(rows).filter(|(stage, row)| {
                 row.verdict != RolloutDecision::Pass || stage.turn.is_some()
@@ -102,18 +96,14 @@ impl ApplyJobRun<'_> {
         job.set_outputs(due.clone());
 
         // Print the stopped cluster's plan only if no apply has printed it.
-        let stopped = self.rollout.stop.and_then(|(index, _)| self.rollout.stages.get(index));
-        let unshown = several::results(stopped.into_iter().filter(|stage| stage.turn.is_none()));
-        let _ = self.console.print(&unshown.render(PlanOutputFormat::Text, false, self.console));
+        let stopped = self.rollout.stopped_stage().map(|(stage, _)| stage);
+        let unshown = stopped.into_iter().filter(|stage| stage.turn.is_none());
+        let _ = console.print(&several::render_plans(unshown, PlanOutputFormat::Text, console));
 
         let result = self.result(failure.as_ref(), &list(rows, &[]), &outside);
         Console::quote(&format!("\n{result}").replace("\n> ", "\n").replace("\n>", "\n"));
         job.summarize(&result);
-        job.summarize(&several::results(due).render(
-            PlanOutputFormat::Markdown,
-            false,
-            self.console,
-        ));
+        job.summarize(&several::render_plans(due, PlanOutputFormat::Markdown, console));
 
         for line in warnings(rows).into_iter().chain(outside_line(&outside)) {
             job.annotate("warning", line.trim_start_matches("- "));

@@ -83,7 +83,7 @@ pub struct Review {
 }
 
 /// A plan that reviewers have seen.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ReviewedPlan {
     /// The plan's change id.
     pub id: String,
@@ -282,11 +282,7 @@ impl RolloutCluster {
         let may_get_change = self.reviews.first().is_some_and(Review::is_change)
             && self.live.as_ref().is_none_or(|live| live.need != PlanStatus::Nothing);
 
-        let mut requests: Vec<u64> = Vec::new();
-        if may_get_change {
-            requests.extend(self.pending_reviews().filter_map(|review| review.request));
-        }
-        requests.into_iter()
+        self.pending_reviews().filter(move |_| may_get_change).filter_map(|review| review.request)
     }
 
     /// Whether the change of this review has been applied.
@@ -311,8 +307,7 @@ impl RolloutCluster {
             Some(last) => Some(&last.down_before),
             None => self.open_reviews().find_map(|review| review.down_before.as_ref()),
         };
-        let Some(down_before) = down_before else { return BTreeSet::new() };
-        &live.down - down_before
+        down_before.map_or_default(|down_before| &live.down - down_before)
     }
 
     /// Whether the cluster matches its file and is healthy, so that no review could make a run stop there.

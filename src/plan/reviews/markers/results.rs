@@ -25,7 +25,7 @@ pub(super) struct JobResult {
 }
 
 /// The new result that a job writes into a comment.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct JobResultUpdate<'a> {
     /// The digest of the job's `files`.
     pub job: &'a str,
@@ -48,9 +48,10 @@ pub(crate) struct JobResultUpdate<'a> {
 }
 
 /// The state of a job, as its result marker records it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::Display)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, strum::Display)]
 #[strum(serialize_all = "lowercase")]
 pub(crate) enum JobResultState {
+    #[default]
     Started,
     Failed,
     /// A rollout has applied the pull request's changes. The job succeeded, or failed only for another pull request.
