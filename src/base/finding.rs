@@ -39,6 +39,9 @@ pub struct Finding {
     /// The file locations that the finding refers to.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub at: Vec<Location>,
+    /// What only `apply` can check, if that is the whole finding: "the CA's key".
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub deferred: Option<Text>,
 }
 
 /// How bad a finding is. It decides the exit code.
@@ -113,6 +116,7 @@ impl Finding {
             details: Vec::new(),
             help: Vec::new(),
             at: Vec::new(),
+            deferred: None,
         }
     }
 

@@ -7,20 +7,12 @@ use crate::model::topology::DriverKind;
 use crate::plan::Plan;
 use crate::plan::purpose::PlanPurpose;
 
-/// How the warning about a deferred check begins. A saved finding has only its code and its words, and other skipped
-/// checks, which `apply` cannot run either, have the same code.
-const PREFIX: &str = "not checked until `apply`: ";
-
 const HOOKS: &str = "the hooks";
 
 /// Builds the warning that only `apply` checks `what`, such as "the CA's key".
 pub(crate) fn deferred_check(what: &str) -> Finding {
-    Code::CheckSkipped.warning(format!("{PREFIX}{what}"))
-}
-
-/// Whether a finding is a [`deferred_check`].
-pub(crate) fn is_deferred_check(finding: &Finding) -> bool {
-    subject(finding).is_some()
+    let warning = Code::CheckSkipped.warning(format!("not checked until `apply`: {what}"));
+    Finding { deferred: Some(what.into()), ..warning }
 }
 
 impl Plan {
@@ -41,7 +33,7 @@ impl Plan {
         let mut names: Vec<_> = own.map(|(_, name)| name.to_owned()).collect();
 
         for finding in &self.findings {
-            let Some(what) = subject(finding) else { continue };
+            let Some(what) = finding.deferred.as_ref().map(Text::as_str) else { continue };
             let details: Vec<_> = finding.details.iter().map(Text::as_str).collect();
             let name = if details.is_empty() {
                 what.to_owned()
@@ -88,9 +80,4 @@ impl Plan {
     fn has_hooks(&self) -> bool {
         self.hooks().programs().next().is_some()
     }
-}
-
-fn subject(finding: &Finding) -> Option<&str> {
-    let is_skipped = finding.is_any_of(&[Code::CheckSkipped, Code::HostNotChecked]);
-    finding.message.as_str().strip_prefix(PREFIX).filter(|_| is_skipped)
 }

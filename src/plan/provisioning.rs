@@ -1,10 +1,9 @@
 //! The work of the file's `install` and `tls` sections: what a driver is asked about a host, and what it is told to put
 //! there. `planner/host_readiness/provisioning.rs` decides that.
 
-use crate::plan::deferred_checks::is_deferred_check;
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::base::finding::Finding;
+use crate::base::finding::{Code, Finding};
 use crate::base::text::Text;
 use crate::base::version::Version;
 use crate::model::cluster::member::Name;
@@ -194,7 +193,7 @@ impl Plan {
     /// Whether the plan was made from recorded hosts, which lack this member's.
     pub(crate) fn defers_host_of(&self, member: &Name) -> bool {
         let site = self.sites().and_then(|sites| sites.of_entry(member));
-        site.is_some_and(|site| site.facts().is_err_and(is_deferred_check))
+        site.is_some_and(|site| site.facts().is_err_and(|why| why.is(Code::CheckSkipped)))
     }
 
     /// The private keys that the plan deletes after its last step.

@@ -4,7 +4,6 @@
 use crate::base::finding::{Code, Finding};
 use crate::base::text::Text;
 use crate::plan::Plan;
-use crate::plan::deferred_checks::is_deferred_check;
 use crate::planner::host_readiness::preflight::installers::is_about_departing_api_server;
 use crate::report::Depth;
 
@@ -12,7 +11,7 @@ use crate::report::Depth;
 pub(super) fn findings(plan: &Plan) -> Vec<Finding> {
     let mut shown = Vec::<Finding>::new();
     // The note below the summary names the deferred checks.
-    let is_covered = |finding: &&Finding| is_routine(finding, plan) || is_deferred_check(finding);
+    let is_covered = |finding: &&Finding| is_routine(finding, plan) || finding.deferred.is_some();
     for finding in plan.findings.iter().filter(|finding| !is_covered(finding)) {
         let mut finding = finding.clone();
         let causes = plan.findings.iter().filter(|warning| is_refused_by(warning, &finding));

@@ -405,8 +405,7 @@ fn plans_are_shown_as_they_were_saved() {
         let findings = ["findings", "refusals", "diagnostics"].map(|list| saved[list].as_array());
         let messages = findings.into_iter().flatten().flatten().map(|it| &it["message"]);
         for words in steps.iter().map(|step| &step["reason"]).chain(messages) {
-            // One note lists all deferred checks.
-            let words = words.as_str().unwrap().trim_start_matches("not checked until `apply`: ");
+            let words = words.as_str().unwrap();
             assert!(text.contains(&letters(words)), "{file:?} lacks {words}");
         }
         let graph = shown("dot");

@@ -317,6 +317,7 @@ impl Format1Finding {
             details: self.details.iter().cloned().chain(steps).collect(),
             help: self.ways_out.clone(),
             at: self.line.map(at).into_iter().collect(),
+            deferred: None,
         }
     }
 }
