@@ -146,6 +146,16 @@ pub(crate) fn has_expired_ca<'a>(topology: &'a Topology, hosts: &'a MemberSites)
     topology.members.iter().filter_map(member).any(|member| member.has_expired_ca())
 }
 
+/// Whether a member sends an intermediate CA that has expired, so that nobody accepts its certificate.
+pub(crate) fn has_expired_chain(topology: &Topology, hosts: &MemberSites) -> bool {
+    let live = &Observation::default();
+    let Some(Ok(cluster)) = ClusterTls::read(topology, live, hosts) else { return false };
+    cluster
+        .members
+        .iter()
+        .any(|it| TlsSide::BOTH.into_iter().any(|side| it.has_expired_chain(side)))
+}
+
 /// Describes each file that still differs from the `tls` section. With `renews_by_age`, one that is due for renewal
 /// does.
 pub(crate) fn differences(

@@ -30,7 +30,9 @@ pub(crate) fn plan(
     let lacks_rights = matches!(recording.evidence.unread_keys, Some(UnreadKeys::Denied(_)));
     let helps = |write: &TlsWrite| write.repairs() || (lacks_rights && write.adds_admin());
     // A member that the file has dropped may be the only one with the expired CA.
-    let is_stuck = review.findings.iter().any(|it| it.is(Code::ExpiredCaNeedsOutage));
+    let is_stuck = review.findings.iter().any(|it| it.is(Code::ExpiredCaNeedsOutage))
+        || (review.findings.iter().any(|it| it.is(Code::CannotIssue))
+            && tls_files::has_expired_chain(file, &hosts));
     if !has_expired_ca && !is_stuck && !review.writes.iter().any(helps) {
         return None;
     }

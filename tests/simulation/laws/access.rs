@@ -94,7 +94,15 @@ impl Judge {
                 let change = Change::new(plan, side, *number, before);
                 let new = callers(host, side, before.now);
                 if is_in_cluster(old, before) {
-                    self.check_member(&change, &callers(old, side, before.now), &new);
+                    let mut earlier = callers(old, side, before.now);
+                    // Whom its CA file has let in over http all along is no stranger over https.
+                    if earlier.contains(&Caller::OverHttp) {
+                        let trusted = &old.tls_files(side).trusted;
+                        let known =
+                            Ca::originals().filter(|ca| ca.is_admitted_by(trusted, LONG_AGO));
+                        earlier.extend(known.map(Caller::Of).filter(|it| new.contains(it)));
+                    }
+                    self.check_member(&change, &earlier, &new);
                 } else if has_started {
                     self.check_arrival(&change, &new);
                 }

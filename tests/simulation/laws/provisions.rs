@@ -167,7 +167,13 @@ impl Judge {
             let (files, wanted) =
                 (host.tls_files(side), Authorities::of(&plan.topology, side).unwrap());
             // A repair or a renewal keeps a CA that is somebody else's, and says so. One that has expired lets nobody in.
-            let may_stay = |ca: &&Ca| output.warns_with("W0375") || ca.expires() < date(world.now);
+            // No plan puts an expired certificate in the place of its renewal.
+            let has_expired = |ca: &Ca| ca.expires() < date(world.now);
+            let is_renewal = |ca: &Ca| {
+                wanted.trusted().iter().any(|old| old.renewed() == *ca && has_expired(old))
+            };
+            let may_stay =
+                |ca: &&Ca| output.warns_with("W0375") || has_expired(ca) || is_renewal(ca);
             let has_cas = |trusted: &BTreeSet<Ca>| {
                 let kept = trusted.iter().filter(may_stay).copied();
                 admitted_by(trusted) == admitted_by(&kept.chain(wanted.trusted()).collect())

@@ -118,11 +118,16 @@ impl ClusterTls<'_> {
         let write = |file: CaFile<'_>| {
             let alike = self.models().iter().flat_map(CaFile::all_of);
             let alike = alike.filter(|other| !other.sides.is_disjoint(&file.sides));
-            let of_peers: Vec<_> = alike.flat_map(|other| other.after(writes)).collect();
+            let of_peers = alike.map(|other| other.after(writes)).filter(|cas| !cas.is_empty());
+            let of_peers: Vec<_> = of_peers.collect();
 
             let cas = match (of_peers.is_empty(), self.members.is_empty()) {
-                (false, false) => distinct(&of_peers),
-                (false, true) => self.edited(&file, &distinct(&of_peers)),
+                (false, false) => distinct(of_peers.iter().flatten()),
+                (false, true) => {
+                    let edited: Vec<_> =
+                        of_peers.iter().flat_map(|cas| self.edited(&file, cas)).collect();
+                    distinct(&edited)
+                }
                 (true, _) if begins_a_cluster => self.edited(&file, &[]),
                 (true, _) => self.edited(&file, &file.present()),
             };

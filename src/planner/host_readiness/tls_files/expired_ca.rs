@@ -36,8 +36,19 @@ impl MemberTls<'_> {
 
         // An interrupted repair has written a certificate from the new CA. But clients may always have had another CA.
         let is_replaced = self.facts.readiness.loaded_cas.contains_key(&file.path);
+        let of_peers = self.present_port(TlsSide::Peers).trust().map_or_default(|it| it.cas);
+        let was_own = |ca: &Certificate| is_replaced || of_peers.iter().any(|it| it.is_same_ca(ca));
         file.content.all().all(has_expired)
-            || ((side == TlsSide::Peers || is_replaced) && file.content.all().any(has_expired))
+            || file.content.all().any(|ca| has_expired(ca) && was_own(ca))
+    }
+
+    /// Whether a port rejects the member's own certificate only because a CA in its chain has expired.
+    pub(super) fn has_expired_chain(&self, side: TlsSide) -> bool {
+        let port = self.present_port(side);
+        port.trust().zip(port.certificate(KeyPurpose::Server)).is_some_and(|(trust, own)| {
+            trust.verify_issuers(own.content, None).is_err()
+                && !self.trusted_issuers(side).is_empty()
+        })
     }
 
     /// Returns the CAs that a port has loaded, and that the member's own certificate is from, whatever their dates are.

@@ -100,7 +100,8 @@ impl IssuerRules<'_> {
     fn expired(&self) -> Option<Finding> {
         let Certificate { subject, expires, .. } = self.ca;
         let is_stuck = self.cluster.members.iter().any(|it| it.trusts_only_expired(self.side));
-        if *expires >= self.cluster.now()? || !(self.issues() || is_stuck) {
+        let is_sent = self.cluster.members.iter().any(|it| it.has_expired_chain(self.side));
+        if *expires >= self.cluster.now()? || !(self.issues() || is_stuck || is_sent) {
             return None;
         }
 

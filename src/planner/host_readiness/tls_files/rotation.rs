@@ -139,9 +139,16 @@ impl SideChange<'_> {
             if member.trusts_only_expired(self.side) {
                 return false;
             }
-            let mut all = [member.present_port(self.side), member.next_port(self.side)]
-                .into_iter()
-                .filter_map(Port::trust);
+            let [present, next] =
+                [member.present_port(self.side), member.next_port(self.side)].map(Port::trust);
+            // One that runs without TLS so far loads its file only after the CA's certificate in it is renewed.
+            if present.is_none()
+                && next.iter().all(|it| it.includes(self.issuer()))
+                && self.new_ca_file(member).is_some()
+            {
+                return false;
+            }
+            let mut all = present.into_iter().chain(next);
             let is_unloaded = old.is_some() && member.facts.unloaded_authority().is_some();
             all.any(|trust| is_unloaded || !trust.admits(self.issuer()))
         };
