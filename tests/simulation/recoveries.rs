@@ -124,3 +124,18 @@ fn a_recovery_that_leaves_out_members_exits_with_5() {
         assert!(rest.contains("promote m5") && rest.ends_with("exit code 0"), "{rest}");
     }
 }
+
+#[test]
+fn the_start_of_an_only_member_warns_of_no_lost_ones() {
+    let printed = last_output("cluster m1 version=3.6 driver=process\ncrash 1\nrecover --in-place");
+    assert!(!printed.contains("W0490") && printed.ends_with("exit code 0"), "{printed}");
+}
+
+#[test]
+fn missing_data_is_left_for_the_recovery_to_explain() {
+    let printed = last_output(
+        "cluster m1 m2 m3 version=3.6 heartbeat=150 hooks=prepare policy=refresh hosts=bare\n\
+         reinstall 2\nreinstall 3\napply --replace m2",
+    );
+    assert!(printed.contains("permanently: `etcdplan recover -f FILE`"), "{printed}");
+}

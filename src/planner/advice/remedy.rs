@@ -112,9 +112,13 @@ impl<'a> RemedyWriter<'a> {
 
         let is_nested_recovery = self.depth > 0 && hint.recovers() && plan.steps.is_empty();
         let explains_itself = is_plain_recovery(hint) || is_nested_recovery;
-        let share_remedy =
-            obstacles.iter().all(|it| it.help.first().is_some_and(|it| it.command().is_none()))
-                && obstacles.is_sorted_by(|one, next| one.help.first() == next.help.first());
+        // Data can be missing for a different reason on each host.
+        let is_manual = |it: &Finding| {
+            !it.is(Code::MemberMayBeAlive)
+                && it.help.first().is_some_and(|it| it.command().is_none())
+        };
+        let share_remedy = obstacles.iter().all(is_manual)
+            && obstacles.is_sorted_by(|one, next| one.help.first() == next.help.first());
         if self.checker.is_refused && explains_itself && obstacles.len() > 1 && !share_remedy {
             // In one list, the remedies of several refusals would not show which member each is for.
             add_once(&mut finding.help, hint.clone().unchecked());

@@ -143,7 +143,9 @@ pub(super) fn with_joins(
     let mut wanted = draft.topology.clone();
     let left_out = leave_out(&mut wanted, roster.hosts, |entry| entry.name == spec.name);
     start.warnings.extend(left_out.into_iter().map(|(_, it)| it));
-    start.warnings.extend(in_place.then(|| force_new_cluster::warning(survivor)));
+    let mut others = roster.members.iter().filter(|it| it.name != survivor.name);
+    let has_dropped = in_place && others.any(|it| it.is_lost || it.disk.is_some());
+    start.warnings.extend(has_dropped.then(|| force_new_cluster::warning(survivor)));
 
     for change in draft.changes.iter_mut().filter(|change| change.member != spec.name) {
         if wanted.member(&change.member).is_some() {
