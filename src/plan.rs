@@ -157,6 +157,10 @@ pub struct Plan {
     /// Whether this is the copy that `apply` shows, after its own checks. It is not saved.
     #[serde(skip)]
     pub(crate) is_checked_by_apply: bool,
+    /// For the rest of a recovery: the digest of the file that was reviewed. `topology` has only as much of that as a
+    /// recovery follows. Such a plan is never saved.
+    #[serde(skip)]
+    pub(crate) file_of_recovery: Option<String>,
 }
 
 /// A plan's counts of affected members and of steps, and its lowest fault tolerance.

@@ -22,11 +22,12 @@ use crate::model::cluster::op::{AlarmKind, Op};
 use crate::model::cluster::quorum::Standing;
 use crate::model::evidence::databases::{may_be_full, nearly_full};
 use crate::model::record::Record;
+use crate::model::record::intent::Intent;
 use crate::model::topology::TopologyFile;
 use crate::plan::diff::ChangeKind;
 use crate::plan::purpose::PlanPurpose;
 use crate::plan::{Plan, Step};
-use crate::planner::request::PlanRequest;
+use crate::planner::request::{PlanRequest, PlanTask};
 use crate::report::status;
 
 /// What `apply -f` was given.
@@ -99,7 +100,7 @@ impl ApplyEnding {
     pub async fn after(
         plan: &Plan,
         asked: Option<FileRequest<'_>>,
-        RunEnd { result, has_acted, found, mut aftermath, mut processes }: RunEnd,
+        RunEnd { result, has_acted, found, begun, mut aftermath, mut processes }: RunEnd,
         verifies: bool,
         backend: &impl Backend,
         say: &mut impl FnMut(Text),
@@ -114,8 +115,9 @@ impl ApplyEnding {
         let result = match result {
             Ok(()) if plan.purpose() == PlanPurpose::Destroy => Ok(ClusterAfterApply::default()),
             Ok(()) => {
-                let mut outcome =
-                    Box::pin(ClusterAfterApply::examine(plan, asked, verifies, backend)).await;
+                let outcome =
+                    ClusterAfterApply::examine(plan, begun.as_deref(), asked, verifies, backend);
+                let mut outcome = Box::pin(outcome).await;
                 outcome.check_alarms(plan, &found);
 
                 // Comparing the data can take minutes, so this comes after it.
@@ -164,6 +166,7 @@ impl ClusterAfterApply {
     /// Observes the cluster and, if `verifies`, compares its data. Ctrl-C ends the check.
     async fn examine(
         plan: &Plan,
+        begun: Option<&Intent>,
         asked: Option<FileRequest<'_>>,
         verifies: bool,
         backend: &impl Backend,
@@ -183,7 +186,7 @@ impl ClusterAfterApply {
 
         outcome.standing = Some(live.standing());
         let must_be_healthy = plan.steps.is_empty();
-        if live.leader.is_none() || (must_be_healthy && !is_healthy(plan, &live)) {
+        if live.leader.is_none() || (must_be_healthy && !is_healthy(plan, begun, &live)) {
             outcome.shortfall = Some(Shortfall::Unhealthy);
         }
 
@@ -192,7 +195,7 @@ impl ClusterAfterApply {
         outcome.note_active_alarms(&live);
         if let Some(asked) = asked.filter(|asked| asked.request.asks_for_whole_file(plan)) {
             outcome.check_file(plan, asked, &live, backend).await;
-        } else {
+        } else if asked.is_none_or(|asked| !matches!(asked.request.task, PlanTask::Upkeep(_))) {
             outcome.check_versions(plan, &live);
             outcome.check_client_urls(plan, &live);
         }
@@ -368,10 +371,19 @@ impl ClusterAfterApply {
     }
 }
 
-/// Whether the cluster's status has no findings, and the plan knows of no diverged data. A plan without steps succeeds
-/// only then.
-fn is_healthy(plan: &Plan, live: &Observation) -> bool {
-    status(live, "").findings.is_empty() && plan.requires().divergence.is_none()
+/// Whether a plan without steps may succeed: the cluster has no problem, and the plan knows of no diverged data.
+///
+/// A run succeeds in spite of the problems that it has found. So does the plan that ends its change, which is `begun`.
+pub(super) fn is_healthy(plan: &Plan, begun: Option<&Intent>, live: &Observation) -> bool {
+    let (mut judged, mut found) = (live.clone(), Vec::new());
+    if let Some(intent) = begun.filter(|_| plan.continues() && live.standing().has_quorum())
+        && live.down().all(|id| intent.leaves_down(id))
+    {
+        judged.members.retain(|member| live.down().all(|id| id != member.id));
+        found = status(&intent.base, "").findings;
+    }
+    status(&judged, "").findings.iter().all(|problem| problem.is_among(&found))
+        && plan.requires().divergence.is_none()
 }
 
 /// Marks the change as unfinished in the cluster although every step is done, so that a rollout does not treat it as

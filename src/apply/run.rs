@@ -163,7 +163,7 @@ impl<'p> Run<'p> {
         self.pass(elapsed);
 
         let decision = self.decide(observed);
-        let stop = self.request_to_stop(look.interrupts);
+        let stop = self.request_to_stop(observed);
         match (decision, stop) {
             (Ok(RunDecision::AllDone), _) => match self.try_again() {
                 Some(clean_up) => Next::Act(clean_up),
@@ -393,12 +393,14 @@ impl<'p> Run<'p> {
 
     /// Returns the error that ends the run if the operator asked to stop here. Ctrl-C and `--until` end the run between
     /// two steps. A second Ctrl-C also ends it while a step is waiting.
-    fn request_to_stop(&self, interrupts: u32) -> Option<Finding> {
+    fn request_to_stop(&self, observed: &RunObservation) -> Option<Finding> {
+        let interrupts = observed.look.interrupts;
         if interrupts >= 2 || (interrupts == 1 && self.turn.sent.is_none()) {
             return Some(interrupted());
         }
 
-        let until = self.options.until?;
+        // A killed run may have left a hook, which needs the lock.
+        let until = self.options.until.filter(|_| !observed.waits_for_lock)?;
         self.plan.steps_until(until).filter(|allowed| *allowed <= self.done())?;
         let message = format!("stopped after step {until}, as requested");
         Some(

@@ -53,6 +53,7 @@ use crate::model::cluster::member::{ClusterId, MemberId};
 use crate::model::cluster::model;
 use crate::model::cluster::observation::{Disturbance, LiveMember};
 use crate::model::cluster::op::{Op, StepChannel};
+use crate::model::record::intent::Intent;
 use crate::model::record::last_change::CiRun;
 use crate::plan::diff::Requests;
 use crate::plan::preparation::CompletedPreparations;
@@ -98,6 +99,8 @@ pub struct RunEnd {
     pub has_acted: bool,
     /// The disturbances, such as alarms, that the cluster had when the run first saw it with a leader.
     pub found: BTreeSet<Disturbance>,
+    /// The change as earlier runs have left it, if this run has continued one.
+    pub(super) begun: Option<Box<Intent>>,
     /// The state in which the run left the members, with warnings about it.
     pub aftermath: Aftermath,
     /// The processes that must still be running at the final check.
@@ -179,7 +182,8 @@ pub async fn run_session<B: Backend>(
 
     let tracked = session.auxiliary.changed.tracked.into_iter();
     let processes = tracked.map(|(id, member)| (id, member.process)).collect();
-    RunEnd { result, found, has_acted: session.history.has_acted, aftermath, processes }
+    let begun = session.record.begun.map(Box::new);
+    RunEnd { result, found, begun, has_acted: session.history.has_acted, aftermath, processes }
 }
 
 /// The state of one run, which connects the run loop to a backend and an operator.

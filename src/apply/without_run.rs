@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::apply::ending::is_healthy;
 use crate::apply::expected_change_id::was_reviewed_without_hosts;
 use crate::apply::session::SessionFlags;
 use crate::apply::session::provisions::store_lone_records;
@@ -28,7 +29,6 @@ use crate::plan::outline::outline;
 use crate::planner::drift::reverts::cleanup_jobs;
 use crate::planner::likely_mistakes::cluster_name::put_name_into;
 use crate::planner::request::PlanTask;
-use crate::report::status;
 
 const LOCK_RETRY: Duration = Duration::from_millis(500);
 
@@ -175,16 +175,8 @@ async fn record_if_healthy(
     let record =
         last_apply::read_with_intent(cluster, &plan.base).await.map_err(|it| it.message)?;
 
-    // A run succeeds in spite of the problems that it has found, and so does its repetition.
     let live = &plan.base;
-    let begun = record.unfinished(live).filter(|intent| {
-        // A new member may have the name of one that was down.
-        let was_down = |id| intent.base.down().any(|old| old == id);
-        plan.continues() && intent.base.leader.is_some() && live.down().all(was_down)
-    });
-    let found = begun.map_or_default(|intent| status(&intent.base, "").findings);
-    let has_new_problem = status(live, "").findings.iter().any(|it| !it.is_among(&found));
-    if has_new_problem || plan.requires().divergence.is_some() {
+    if !is_healthy(plan, record.unfinished(live), live) {
         return Err(None);
     }
     if is_change && let Some(rejection) = find_rejected_write(&record, live, cluster).await {

@@ -59,6 +59,7 @@ pub(super) fn request(
         downgrade: requests.downgrade,
         bootstrap: requests.bootstrap,
         corrects_drift: flags.refresh && wanted.topology.driver.capabilities().probes_hosts,
+        file_of_recovery: None,
     };
 
     let task = if requests.destroy {

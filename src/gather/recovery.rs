@@ -41,8 +41,8 @@ pub async fn plan_recovery_or_rest(
     let file = &written.for_recovery();
     let remains = &recording.evidence.remains;
     if let Some(live) = serving(file, &remains.survey)
-        && let intent =
-            last_apply::read_with_intent(cluster, live).await.ok().and_then(|it| it.intent)
+        && let record = last_apply::read_with_intent(cluster, live).await.unwrap_or_default()
+        && let intent = record.starts_in_outage.or(record.intent)
         && let Some(recovered) = RecoveredCluster::new(file, remains, live, intent.as_ref())
     {
         match &recovered.begun {
@@ -58,7 +58,7 @@ pub async fn plan_recovery_or_rest(
 
         // `--allow-outage` was given for the restore, and does not carry over. But a full cluster accepts no writes
         // anyway, and its recovery adds the members before space is freed.
-        let mut request = request.for_other_task(PlanTask::default());
+        let mut request = request.for_other_task(PlanTask::Change(recovered.flags()));
         request.allow_outage =
             recovered.begun.is_some() && live.disturbances.contains_key(&Disturbance::NoSpace);
         let (plan, hosts) =

@@ -31,6 +31,8 @@ pub(crate) struct Record {
     pub outcome: ApplyOutcome,
     /// What the last apply has set out to do, until it has finished. That may be the restore that created this cluster.
     pub intent: Option<Intent>,
+    /// The interrupted starts in an outage that have suspended `intent`. Only this machine has them.
+    pub starts_in_outage: Option<Intent>,
     pub change: Option<LastChange>,
     pub settings: SettingsRecord,
     /// Why the key could not be read. The other fields then have their defaults.

@@ -67,7 +67,9 @@ impl Plan {
     pub(crate) fn scope_in_recovery(&self, lost: Option<ClusterId>) -> ReviewedScope {
         let mut scope = self.scope();
         scope.cluster = lost;
-        scope.file = self.topology.without_ids().file_digest(self.extras_digest.as_deref());
+        scope.file = self.file_of_recovery.clone().unwrap_or_else(|| {
+            self.topology.without_ids().file_digest(self.extras_digest.as_deref())
+        });
         // A learner restarts if the recovery was killed before it could record that member's settings.
         let is_learner = |id| self.member(id).is_some_and(|it| it.role == Role::Learner);
         let is_first_start = |step: &&Step| {
@@ -78,6 +80,15 @@ impl Plan {
         for start in self.steps.iter().filter(is_first_start) {
             let own = self.effects_of_start(start);
             scope.effects.retain(|effect| !own.contains(effect));
+        }
+        // A backup harms nothing, and the reviewed file asks for one before each change.
+        let backups = self.steps.iter().filter(|step| matches!(step.op(), Op::Backup { .. }));
+        for backup in backups.filter_map(effect) {
+            scope.effects.remove(&backup);
+        }
+        // The restore has dropped the lost members, and a disk now has only their ids.
+        for member in self.confirm_lost.iter().filter(|_| !self.has_step(Op::replaces_cluster)) {
+            scope.effects.remove(&loss_effect(member));
         }
         // A recovery starts each API server that it stops.
         for name in self.requires.start_api_servers.keys() {
@@ -181,9 +192,11 @@ impl Plan {
     }
 
     /// Returns the changed settings of a step that the id covers. A recovery has none, because its id must not depend
-    /// on whether the record happens to be readable during the outage.
+    /// on whether the record happens to be readable during the outage. Neither has the rest of a join.
     fn reviewed_settings(&self, step: &Step) -> Vec<ChangedSetting> {
-        let is_its_rest = self.requires.continues.as_ref().is_some_and(|it| it.only_starts);
+        let continued = self.requires.continues.as_ref();
+        let is_its_rest =
+            continued.is_some_and(|it| it.only_starts || self.is_first_start_of_learner(step));
         if self.is_recovery() || is_its_rest { Vec::new() } else { self.changed_settings(step) }
     }
 
@@ -255,7 +268,7 @@ impl Plan {
         all.extend(
             self.joint_restarts().iter().map(|name| format!("restart {name} with the others")),
         );
-        all.extend(self.confirm_lost.iter().map(|member| format!("give up {member}")));
+        all.extend(self.confirm_lost.iter().map(loss_effect));
         all
     }
 }
@@ -292,6 +305,10 @@ pub(crate) fn effect(step: &Step) -> Option<String> {
 
 fn start_effect(member: &Name, at: &DataLocation) -> String {
     format!("start {member} at {}", json!(at))
+}
+
+fn loss_effect(member: &Name) -> String {
+    format!("give up {member}")
 }
 
 fn api_server_effect(verb: &str, member: &Name) -> String {

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::model::evidence::recorded_secrets::Redact as _;
 use crate::model::record::intent::{Intent, Restarted};
 use crate::plan::Plan;
+use crate::plan::caveats::Caveat;
 
 impl Plan {
     /// Builds the intent that a run of this plan stores in the cluster, so that an interrupted apply can be continued.
@@ -20,6 +21,7 @@ impl Plan {
             writes_unrecorded_settings: names_settings
                 && self.settings_base().is_none()
                 && self.steps.iter().any(|step| self.may_write_named_settings(step)),
+            only_repairs: self.has(Caveat::OnlyRepairs),
             new_names: renamed.map(|old| (self.name(old), old.id)).collect(),
             base: self.base.clone(),
             divergence: self.requires.divergence.clone(),
@@ -28,6 +30,7 @@ impl Plan {
             steps: self.steps.iter().map(|step| step.action.as_saved()).collect(),
             restarted,
             not_started: BTreeSet::new(),
+            readdressed: BTreeSet::new(),
             skippable_restarts: self.skippable_restarts.clone(),
             hashed: BTreeSet::new(),
             snapshotted: BTreeMap::new(),

@@ -8,6 +8,7 @@ use crate::model::cluster::member::{Health, MemberId, Name};
 use crate::model::cluster::model::is_same_start;
 use crate::model::cluster::observation::{Disturbance, LiveMember, Observation};
 use crate::model::cluster::op::Op;
+use crate::model::cluster::quorum::Standing;
 use crate::model::evidence::comparison::Verification;
 use crate::model::evidence::features::need_raft_snapshots;
 use crate::plan::{Plan, Step};
@@ -64,22 +65,23 @@ impl CompletedPreparations {
 
     /// Records the result of [`Preparation::VerifyHashes`]. Fails if the leader's data could not be verified and would
     /// spread to new members, because the copies would outvote the other members. `before` is the cluster when
-    /// the change began.
+    /// the change began, unless all members have their data from one, as in a new or a recovered cluster.
     pub(crate) fn record_hashes(
         &mut self,
         plan: &Plan,
-        before: &Observation,
+        before: Option<Standing>,
         hashes: &Verification,
         live: &Observation,
     ) -> Result<(), Finding> {
         self.hashed.retain(|id| live.member(*id).is_none());
         self.hashed.extend(&hashes.matched);
+        let Some(before) = before else { return Ok(()) };
 
         let adds = plan.steps.iter().filter(|step| matches!(step.op(), Op::AddLearner { .. }));
         let joined = live.members.iter().filter(|member| plan.base.member(member.id).is_none());
         let copies = adds.count().saturating_sub(joined.count());
         // One member can always be replaced, also a leader that gives no hash.
-        let grows = plan.goal().standing().voters > before.standing().voters;
+        let grows = plan.goal().standing().voters > before.voters;
         let spreads = copies > usize::from(!grows);
 
         // The rule book reports a difference, and etcd a missing permission.

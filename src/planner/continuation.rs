@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::model::cluster::member::{Health, MemberId, Name};
 use crate::model::cluster::observation::{LiveMember, Observation};
 use crate::model::cluster::op::Op;
+use crate::model::evidence::installs::InstallRecords;
 use crate::model::record::intent::Intent;
 use crate::model::record::pending::{PendingRestart, PendingWork, RestartCause, RestartState};
 use crate::model::topology::{MemberSpec, Topology};
@@ -40,9 +41,9 @@ pub(super) fn open_change(planner: Planner<'_>) -> OpenChange {
         open.has_steps_left = !remaining.is_empty();
         open.only_starts = intent.only_ends_outage();
         let is_backup = |op: &Op| matches!(op, Op::Backup { .. });
-        // A new cluster has nothing to save.
-        let is_new = intent.base.members.iter().all(|old| old.health == Health::Unstarted);
-        open.has_backup = (is_new || intent.steps.iter().any(|it| is_backup(it.op())))
+        // A bootstrap and a recovery begin without a leader, and take no backup.
+        open.has_backup = (intent.base.leader.is_none()
+            || intent.steps.iter().any(|it| is_backup(it.op())))
             && !remaining.iter().any(|it| is_backup(it.action.op()));
 
         if let Situation::Upkeep(asked) = situation {
@@ -82,7 +83,12 @@ fn joined_with_old_version(
         member.version.zip(file.cluster.version).is_some_and(|(runs, wanted)| runs != wanted)
     };
     let is_upgrade = intent.base.members.iter().any(|old| is_outdated(&old));
-    let joined = live.members.iter().filter(|it| is_upgrade && intent.base.member(it.id).is_none());
+    // A member that was down for its move has the etcd of its new host too.
+    let has_arrived = |member: &LiveMember| {
+        let is_moved = member.name.iter().any(|name| intent.moves(name));
+        intent.base.member(member.id).is_none_or(|old| is_moved && old.version.is_none())
+    };
+    let joined = live.members.iter().filter(|it| is_upgrade && has_arrived(it));
     joined.filter(is_outdated).map(|member| member.id).collect()
 }
 
@@ -152,14 +158,15 @@ pub(super) fn restarts(planner: Planner<'_>) -> BTreeMap<Name, &'static str> {
 }
 
 /// Returns the members that go first: one that must listen on its new peer URLs, and then those whose restart a killed
-/// run may have sent, in the order of that run.
+/// run may have sent, in the order of that run. With an `--until`, all keep that order.
 pub(super) fn begun_restarts(planner: Planner<'_>) -> Vec<Name> {
     let Some(open) = planner.open.filter(|open| open.is_continued) else { return Vec::new() };
     let members = kept(planner.file, &planner.recording.live);
+    let has_pause = planner.recording.evidence.intent.iter().any(|it| it.until.is_some());
     let begun = |(entry, member): (&MemberSpec, &LiveMember)| {
         let restart = open.pending.restarts.get(&member.id)?;
         let can_wait = restart.cause != RestartCause::PeerUrls;
-        let is_first = restart.state == RestartState::Begun || !can_wait;
+        let is_first = restart.state == RestartState::Begun || !can_wait || has_pause;
         is_first.then(|| ((can_wait, restart.turn), entry.name.clone()))
     };
     let in_turn: BTreeMap<_, _> = members.into_iter().filter_map(begun).collect();
@@ -171,6 +178,19 @@ pub(super) fn reviewed_restarts(planner: Planner<'_>) -> Option<BTreeSet<Name>> 
     planner.open.filter(|open| open.is_continued)?;
     planner.situation.change()?;
     planner.recording.evidence.intent.as_ref().map(Intent::restarts)
+}
+
+/// Returns the installs that a restart is to prove. A plan that `keeps_to_review` restarts no further member for that.
+pub(super) fn untried_installs(planner: Planner<'_>, keeps_to_review: bool) -> InstallRecords {
+    let Planner { file, recording, .. } = planner;
+    let reviewed = reviewed_restarts(planner).filter(|_| keeps_to_review);
+    let mut members = kept(file, &recording.live);
+    members.retain(|(entry, _)| reviewed.iter().any(|it| !it.contains(&entry.name)));
+
+    let mut untried = recording.evidence.installs.clone();
+    let others: Vec<_> = members.iter().filter_map(|(_, member)| untried.of(member)).collect();
+    untried.0.retain(|_, install| file.can_install() && !others.contains(install));
+    untried
 }
 
 /// Lets the numbers of `steps` go on from the finished ones.

@@ -76,6 +76,7 @@ impl PlanDraft {
         let mut draft = Self::new(file, &recording.live);
         draft.limits.allow_outage = request.allow_outage && !is_bootstrap;
         draft.requires.bootstrap = is_bootstrap;
+        draft.file_of_recovery = request.change().and_then(|asked| asked.file_of_recovery.clone());
         draft.requires.renews_by_age = file.tls.is_some() && request.drift.reads_hosts();
         draft.requires.reboot =
             reboots.then(|| RebootMethod { program: file.driver.reboot_program() });

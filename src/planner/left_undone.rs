@@ -25,7 +25,7 @@ impl PlanRequest {
     /// out, and the `plan` of a new cluster names the entries that it leaves out.
     pub fn asks_for_whole_file(&self, plan: &Plan) -> bool {
         match &self.task {
-            PlanTask::Change(asked) => !asked.reboots,
+            PlanTask::Change(asked) => !asked.reboots && asked.file_of_recovery.is_none(),
             PlanTask::Recover { .. } => !plan.has_step(Op::replaces_cluster),
             PlanTask::Upkeep(_) | PlanTask::Destroy => false,
         }

@@ -81,15 +81,19 @@ fn whole_plan(planner: Planner<'_>) -> Plan {
 /// Returns `None` unless the plan continues a change, leaves something out, and has something left to do.
 fn rest_of_change(planner: Planner<'_>) -> Option<Plan> {
     let members = continuation::reviewed_restarts(planner)?;
-    if planner.open?.only_starts {
+    let (only_starts, intent) =
+        (planner.open?.only_starts, planner.recording.evidence.intent.as_ref()?);
+    if only_starts || intent.only_repairs {
         let drift = &planner.compare_hosts();
         let plan = planner.plan(PlanScope { drift, only_repairs: true, keeps_to_review: true });
         let is_repair = |step: &Step| step.op().starts() && plan.is_repair(step);
-        return (plan.needs_run() && plan.steps.iter().all(is_repair)).then_some(plan);
+        let is_the_rest = !only_starts || plan.steps.iter().all(is_repair);
+        return (plan.needs_run() && is_the_rest).then_some(plan);
     }
     plan_with_drift_on(members, planner, true).or_else(|| {
-        let has_optional_work =
-            planner.file.tls.is_some() || !planner.open?.joined_with_old_version.is_empty();
+        let has_optional_work = planner.file.tls.is_some()
+            || !planner.recording.evidence.installs.0.is_empty()
+            || !planner.open?.joined_with_old_version.is_empty();
         if !has_optional_work {
             return None;
         }

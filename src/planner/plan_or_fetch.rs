@@ -180,7 +180,7 @@ impl<'a> Decision<'a> {
                     && (plan.needs_run() || self.lacks_probes())
             }
         };
-        if !is_due {
+        if !is_due || situation.leaves_hosts_alone(plan) {
             return Ok(());
         }
 

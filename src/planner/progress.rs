@@ -11,7 +11,7 @@
 pub(crate) mod done;
 pub(crate) mod interrupted_move;
 pub(crate) mod stale;
-pub(super) mod still_pending;
+pub(crate) mod still_pending;
 
 use std::collections::BTreeSet;
 

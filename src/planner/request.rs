@@ -59,6 +59,8 @@ pub struct ChangeRequest {
     pub bootstrap: bool,
     /// Whether a flag asks to restart the members whose settings differ from the file: `--refresh`.
     pub corrects_drift: bool,
+    /// If the flags of a recovery ask only for its rest: the digest of the file as its review has it.
+    pub file_of_recovery: Option<String>,
 }
 
 /// The maintenance that `--defragment` or `--free-space` requests.

@@ -5,6 +5,7 @@ use crate::model::cluster::member::Health;
 use crate::model::cluster::observation::{LiveMember, Observation};
 use crate::model::cluster::quorum::Standing;
 use crate::model::evidence::recording::Recording;
+use crate::plan::Plan;
 use crate::planner::request::{ChangeRequest, PlanRequest, PlanTask, UpkeepRequest};
 
 /// What a request means, given the state of the cluster.
@@ -49,6 +50,11 @@ impl<'a> Situation<'a> {
             Self::Change(asked) | Self::StartInOutage(asked) => Some(asked),
             Self::Bootstrap | Self::Upkeep(_) | Self::Destroy | Self::Recovery { .. } => None,
         }
+    }
+
+    /// Whether the plan is upkeep without steps. That looks like a change, but must not write the file's certificates.
+    pub(crate) const fn leaves_hosts_alone(self, plan: &Plan) -> bool {
+        matches!(self, Self::Upkeep(_)) && plan.steps.is_empty()
     }
 
     /// Whether there is no plan unless a member answers.

@@ -8,7 +8,6 @@ use crate::model::access::clients::ListedClient;
 use crate::model::cluster::member::Name;
 use crate::model::cluster::op::Op;
 use crate::model::evidence::hosts::MemberSites;
-use crate::model::evidence::installs::InstallRecords;
 use crate::model::evidence::recording::Recording;
 use crate::model::evidence::unread_keys::UnreadKeys;
 use crate::model::evidence::versions;
@@ -150,14 +149,15 @@ impl Planner<'_> {
         }
         self.keep_dropped_settings(draft);
 
-        let none = InstallRecords::default();
-        let untried = if file.can_install() { &recording.evidence.installs } else { &none };
+        let untried = &continuation::untried_installs(self, scope.keeps_to_review);
         let first =
             &[continuation::begun_restarts(self), repairs::first_to_restart(file, recording)]
                 .concat();
         let mut others = continuation::restarts(self);
+        // The rest of a repair keeps the restarts that belong to it.
+        let is_rest = scope.keeps_to_review && self.open.is_some_and(|open| !open.only_starts);
         others.retain(|name, _| {
-            !asked.reboots && (!scope.only_repairs || repairs::is_down(name, self))
+            !asked.reboots && (!scope.only_repairs || is_rest || repairs::is_down(name, self))
         });
         others.extend(self.restarts_for_files(draft, asked, scope));
         let closed = OpenChange::default();
@@ -286,7 +286,8 @@ impl Planner<'_> {
     /// Checks the steps against the rule book and the hosts.
     fn check_steps_and_hosts(self, draft: &mut PlanDraft, on_hosts: &HostComparison) {
         let Self { recording, situation, .. } = self;
-        let hosts = recording.evidence.hosts.clone();
+        let hosts =
+            recording.evidence.hosts.clone().filter(|_| !situation.leaves_hosts_alone(draft));
         let review = hosts
             .as_ref()
             .map(|hosts| preflight::review(&left_to_check(draft, recording), hosts, None));

@@ -63,7 +63,6 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 fn live(story: &Story, transcript: Option<Vec<String>>) -> Life {
     let mut life = Life::new(story);
     life.transcript = transcript;
-    life.repeats_only_if_sound = env::var("INTERRUPTIONS").as_deref() != Ok("all");
     for line in &story.lines {
         life.live(line);
         if life.judge.breach.is_some() {

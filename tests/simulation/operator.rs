@@ -53,8 +53,6 @@ pub struct Life {
     pub passes_endpoints: bool,
     /// Whether every recovery goes through a saved plan, even with [`Switch::AtOnce`].
     pub saves_recoveries: bool,
-    /// Whether an interrupted command is repeated only if it has begun on a cluster without any problem.
-    pub repeats_only_if_sound: bool,
     /// What the last command has printed.
     pub last: Option<(Command, Output)>,
     /// The last command that has acted, with its file, unless it has finished.
@@ -98,7 +96,6 @@ impl Life {
             cluster_id: None,
             passes_endpoints: false,
             saves_recoveries: false,
-            repeats_only_if_sound: false,
             last: None,
             unfinished: None,
             transcript: None,
@@ -180,9 +177,8 @@ impl Life {
             self.check_id_ignores_hosts(command);
         }
         let must_continue = mishap.is_some_and(|it| self.only_interrupts_prepare(command, it));
-        let first = mishap
-            .filter(|it| it.only_interrupts() && self.repeats_next_command())
-            .and_then(|_| self.uninterrupted(command));
+        let first =
+            mishap.filter(|it| it.only_interrupts()).and_then(|_| self.uninterrupted(command));
         let had_no_leader = self.world.leader().is_none();
         self.judge.begin_command(&self.world);
         let could_record = self.world.takes_writes();

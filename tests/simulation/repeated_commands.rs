@@ -159,3 +159,26 @@ fn the_record_of_a_restore_can_be_read_if_the_lost_id_is_unknown() {
     );
     assert!(printed.contains("promote m3") && !printed.contains("W0431"), "{printed}");
 }
+
+#[test]
+fn the_rest_of_a_restore_that_leaves_out_a_member_passes_under_its_id() {
+    let recover = "recover --at-once --lost m2,m3";
+    let story = format!(
+        "cluster m1 m2 m3 version=3.6 driver=process\nvanish 2\nvanish 3\n\
+         file m1 m4/learner m5/learner version=3.6\n{recover} --until 4\n{recover}"
+    );
+    let story: Story = story.parse().unwrap();
+    let [outage @ .., paused, Line::Run(whole, _)] = &story.lines[..] else { unreachable!() };
+    let mut life = Life::new(&story);
+    for line in outage {
+        life.live(line);
+    }
+    let mut review = life.clone();
+    review.expected_id = Some("0".repeat(32));
+    let refusal = review.try_out(whole).findings.remove(0);
+    let id = refusal.details.iter().find_map(|line| line.as_str().strip_prefix("this plan: "));
+
+    life.live(paused);
+    life.expected_id = Some(id.unwrap().to_owned());
+    assert_eq!(life.try_out(whole).exit, Some(Exit::Done));
+}

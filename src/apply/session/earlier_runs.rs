@@ -10,15 +10,18 @@ use crate::base::finding::Finding;
 use crate::live::backend::Backend;
 use crate::live::backend::records::{installs, last_apply, out_of_service};
 use crate::model::cluster::member::Name;
+use crate::model::cluster::model::is_same_process;
 use crate::model::cluster::observation::Observation;
 use crate::model::cluster::op::Op;
 use crate::model::evidence::unread_keys::UnreadKeys;
+use crate::model::record::Record;
 use crate::model::record::intent::Intent;
 use crate::model::record::reviewed_scope::ReviewedScope;
 use crate::model::topology::Hook;
 use crate::plan::caveats::Caveat;
 use crate::plan::purpose::PlanPurpose;
 use crate::planner::progress::done::compare_processes;
+use crate::planner::progress::still_pending::still_pending;
 
 impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// Reads the records of earlier runs from the cluster, and inherits the progress of an interrupted run of this
@@ -61,7 +64,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         }
         self.continue_review_without_hosts(&scope);
         self.inherit_changed_members(earlier, observation);
-        self.classify_record(earlier, observation);
+        self.classify_record(&record, observation);
         // To replace a record that cannot be parsed would lift the refusal that it causes.
         if record.unread.as_ref().is_some_and(UnreadKeys::is_damaged) {
             self.record.status = ApplyRecordStatus::Kept;
@@ -95,6 +98,8 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         // A removed member can give no other hash.
         let removed = earlier.hashed.iter().filter(|id| plan.clean_up_of(**id).is_some());
         self.auxiliary.prepared.hashed.extend(removed);
+        let seen = compare_processes::as_reported(earlier, &plan.topology, observation);
+        self.record.readdressed = still_pending(earlier, None, observation, &seen).readdressed();
         self.auxiliary.conversions.0.extend(&earlier.converted);
         self.auxiliary.skips.required = earlier.required_restarts(&plan.topology);
         self.record.earlier_until.clone_from(&earlier.until);
@@ -123,8 +128,8 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     }
 
     /// Sets how the cluster's record relates to this run's change, and notes a change that an outage has suspended.
-    fn classify_record(&mut self, earlier: Option<&Intent>, observation: &Observation) {
-        let plan = self.plan;
+    fn classify_record(&mut self, record: &Record, observation: &Observation) {
+        let (plan, earlier) = (self.plan, record.unfinished(observation));
         let changes_no_member = plan.purpose() == PlanPurpose::Upkeep
             || (plan.steps.is_empty() && plan.has(Caveat::LeavesEarlierWork));
         if changes_no_member && earlier.is_some_and(|intent| !intent.is_upkeep()) {
@@ -133,7 +138,10 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         }
 
         let needs_intent = |op: &Op| op.changes_members() || op.moves_data();
-        let only_starts = self.plan.is_recovery()
+        let is_their_rest = |starts: &Intent| {
+            !plan.continues() && plan.steps.iter().all(|step| starts.has_step_like(&step.action))
+        };
+        let only_starts = (plan.is_recovery() || record.starts_in_outage.iter().any(is_their_rest))
             && !self.plan.has_step(|op| op.replaces_cluster() || needs_intent(op));
         let has_work_left = earlier.is_some_and(|intent| {
             intent.steps.iter().any(|step| needs_intent(step.op()))
@@ -165,6 +173,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         earlier.with_new_settings.is_empty()
             && earlier.remaining(observation, &seen).iter().any(|step| {
                 step.action.op().restarts()
+                    && step.before.zip(step.now).is_none_or(|(old, now)| is_same_process(old, now))
                     && self.plan.steps_of(&step.action.member).next().is_none()
             })
     }

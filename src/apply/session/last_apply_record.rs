@@ -50,6 +50,8 @@ pub(super) struct RecordState {
     pub until: Option<usize>,
     /// What an earlier `--until` has meant.
     pub earlier_until: Option<Until>,
+    /// The members that earlier runs have given new peer URLs, and have not restarted.
+    pub readdressed: BTreeSet<MemberId>,
     /// The clean-ups that earlier runs have done.
     pub cleaned_up: CleanedUp,
     /// When this run or an earlier one has seen each member's defragmentation done.

@@ -82,6 +82,7 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         let members = self.flags.members.as_ref();
         let own = Intent {
             not_started: self.restarts_not_begun(),
+            readdressed: self.record.readdressed.clone(),
             skippable_restarts: &planned.skippable_restarts - &self.auxiliary.skips.required,
             hashed: self.auxiliary.prepared.hashed.clone(),
             snapshotted: self.auxiliary.prepared.snapshots(),

@@ -16,6 +16,7 @@ use crate::model::etcd_config::{SettingName, SettingValues};
 use crate::model::evidence::originals::StartOriginals;
 use crate::model::evidence::settings_record::{SettingsRecord, is_named};
 use crate::model::topology::MemberSpec;
+use crate::plan::caveats::Caveat;
 use crate::plan::job::Job;
 use crate::plan::purpose::PlanPurpose;
 use crate::planner::drift::reverts::cleanup_jobs;
@@ -83,7 +84,10 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
     /// Whether another apply has run after this run acted, and before it had the lock.
     fn was_overtaken(&self, observation: &Observation, stored: &SettingsRecord) -> bool {
         let Some(last) = &observation.last_apply else { return false };
-        let is_later = match self.plan.new_cluster() {
+        // A restored record has an index of the old log.
+        let restored =
+            self.plan.has(Caveat::StartsRestoredData).then_some(self.plan.base.cluster_id);
+        let is_later = match self.plan.new_cluster().or(restored) {
             Some(new) => new == observation.cluster_id && !stored.given.0.is_empty(),
             None => Some(last.raft_index) > self.flags.disks.last_index,
         };

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::json;
 use crate::model::cluster::action::Action;
-use crate::model::cluster::member::{ClusterId, MemberId, Name};
+use crate::model::cluster::member::{ClusterId, Health, MemberId, Name};
 use crate::model::cluster::observation::{LiveMember, Observation};
 use crate::model::cluster::op::{Op, Origin};
 use crate::model::evidence::comparison::Divergence;
@@ -61,6 +61,9 @@ pub struct Intent {
     /// The members with a restart that no run has begun. For any other, a killed run may have sent the restart.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) not_started: BTreeSet<MemberId>,
+    /// The members that an earlier change has given new peer URLs, and has not restarted.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) readdressed: BTreeSet<MemberId>,
     /// The members that need their restart only if they lack the file's settings.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) skippable_restarts: BTreeSet<Name>,
@@ -92,6 +95,9 @@ pub struct Intent {
     /// settings.
     #[serde(default, skip_serializing_if = "json::is_default")]
     pub(crate) writes_unrecorded_settings: bool,
+    /// Whether the plan repairs, and leaves the file's settings pending on the members that run.
+    #[serde(default, skip_serializing_if = "json::is_default")]
+    pub(crate) only_repairs: bool,
     /// The ids of the members that do not have their name from the topology file yet, by that name. The steps already
     /// use it.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -228,11 +234,24 @@ impl Intent {
         is_upkeep(&self.steps)
     }
 
+    /// The first member of the cluster, if the apply is its bootstrap.
+    pub(crate) fn founder(&self) -> Option<MemberId> {
+        let [only] = &self.base.members[..] else { return None };
+        (only.health == Health::Unstarted).then_some(only.id)
+    }
+
     /// Whether the apply was planned without a leader, and only starts and stops members.
     pub(crate) fn only_ends_outage(&self) -> bool {
         self.base.leader.is_none()
             && self.base.members.iter().any(|old| old.name.is_some())
             && self.steps.iter().all(|it| it.op().starts() || matches!(it.op(), Op::Stop { .. }))
+    }
+
+    /// Whether this member was down when the plan was made, and no step starts it.
+    pub(crate) fn leaves_down(&self, member: MemberId) -> bool {
+        let mut starts = self.steps.iter().filter(|step| step.op().starts());
+        self.base.down().any(|id| id == member)
+            && starts.all(|step| self.old_member(&step.member).is_none_or(|it| it.id != member))
     }
 
     /// Returns the members that the plan's steps restart.

@@ -27,6 +27,16 @@ pub(crate) struct PendingWork {
     pub downgrade: Option<Version>,
 }
 
+impl PendingWork {
+    /// Returns the members that have yet to start with their new peer URLs.
+    pub(crate) fn readdressed(&self) -> BTreeSet<MemberId> {
+        let is_due = |it: &PendingRestart| {
+            it.cause == RestartCause::PeerUrls && it.state != RestartState::Needless
+        };
+        self.restarts.iter().filter(|(_, it)| is_due(it)).map(|(id, _)| *id).collect()
+    }
+}
+
 /// A restart that no run has seen to its end.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct PendingRestart {

@@ -63,7 +63,9 @@ impl Intent {
     pub(crate) fn next_member<'a>(&'a self, live: &'a Observation) -> Option<&'a LiveMember> {
         let is_repeated = |step: &RecordedStep<'_>| {
             step.action.op().restarts()
-                && step.now.is_some_and(|now| self.restarted.done.contains_key(&now.id))
+                && step.now.is_some_and(|now| {
+                    self.restarted.done.contains_key(&now.id) || self.was_restarted_otherwise(now)
+                })
         };
         let remaining = self.remaining(live, &ProcessComparison::default()).into_iter();
         remaining.filter(|it| !it.action.op().is_upkeep() && !is_repeated(it)).find_map(|it| it.now)

@@ -92,6 +92,7 @@ pub(crate) fn parse(value: &[u8], live: &Observation) -> Result<Record, String> 
             lacks_listed_defaults: !stored.has_listed_defaults,
             cluster_name: stored.cluster_name,
         },
+        starts_in_outage: None,
         unread: None,
     })
 }

@@ -73,7 +73,10 @@ fn first_meant<'a>(entry: &MemberSpec, intent: &'a Intent) -> Option<&'a LiveMem
 
 fn has_failed(new: &LiveMember, live: &Observation) -> bool {
     // Only a replacement frees the space of a learner, and the alarm keeps the apply from ever finishing.
+    // A copy of a full leader's data would be no smaller.
+    let leader = live.leader.and_then(|id| live.member(id));
     let is_full = new.role == Role::Learner
+        && leader.is_some_and(|leader| !leader.is_nearly_full())
         && new.is_nearly_full()
         && live.disturbances.contains_key(&Disturbance::NoSpace);
     is_full || matches!(new.health, Health::Dead | Health::Corrupt)

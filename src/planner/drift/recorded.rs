@@ -11,6 +11,7 @@ use crate::model::evidence::given_settings::ChangedSetting;
 use crate::model::evidence::originals::WhyLeftAlone;
 use crate::model::evidence::recording::Recording;
 use crate::model::evidence::settings_record::SettingsBase;
+use crate::model::record::intent::Intent;
 use crate::plan::Plan;
 use crate::plan::diff::ChangeKind;
 use crate::plan::diff::pair::{fits, kept, pair};
@@ -61,7 +62,11 @@ fn resolve(planner: Planner<'_>, processes: &BTreeMap<MemberId, ProcessSettings>
             let is_kept =
                 kept.iter().any(|(own, member)| own.name == entry.name && member.id == id);
             let probed = sites.and_then(|sites| probed_settings(sites, id));
-            let host = probed.as_ref().or(recording.evidence.local_settings.get(&id));
+            // A member that is moving has not started in its new place, which may have older settings.
+            let moving = planner.open.and_then(|open| open.pending.moving.as_ref());
+            let local = recording.evidence.local_settings.get(&id);
+            let host =
+                probed.as_ref().or(local.filter(|_| moving.is_none_or(|it| it.member != id)));
             // What an earlier member left on a learner's host is not the learner's. Its first start reverts that.
             let has_had_settings = live.name.is_some() || base.given.0.contains_key(&id);
             let evidence = SettingsEvidence {
@@ -169,6 +174,10 @@ fn with_processes(
 ) -> SettingsBase {
     let Planner { file, recording, .. } = planner;
     let started_here = restarted_by_hand(file, recording);
+    // A new cluster exists only by its first start, which no leader could record.
+    let own = recording.evidence.intent.as_ref().filter(|intent| intent.is_for(file));
+    let founder =
+        own.and_then(Intent::founder).filter(|id| !recording.evidence.settings.0.contains_key(id));
     // A plan lists a restart that its run may skip, so that a plan from a recording has the same id. But such a restart
     // must not get the plan refused.
     let may_restart_needlessly = !file.has_never_compared()
@@ -180,6 +189,7 @@ fn with_processes(
         let (id, changes) = (live.id, before.changes(Some(live.id), entry));
         let matches_file = on_hosts.matching.contains(&id)
             || started_here.contains(&id)
+            || (Some(id) == founder && !on_hosts.differing.contains(&entry.name))
             || (!may_restart_needlessly
                 && !on_hosts.differing.contains(&entry.name)
                 && is_seen_with(&changes, live, recording));

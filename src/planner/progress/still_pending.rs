@@ -154,7 +154,7 @@ fn cause_of(
     before: &LiveMember,
     now: &LiveMember,
 ) -> RestartCause {
-    if before.peer_urls != now.peer_urls {
+    if before.peer_urls != now.peer_urls || intent.readdressed.contains(&now.id) {
         RestartCause::PeerUrls
     } else if intent.changes_member(start.action)
         || before.client_urls != now.client_urls

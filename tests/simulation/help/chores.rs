@@ -152,11 +152,13 @@ impl Life {
             }
             Chore::SetUp(host) => {
                 // The CA file is copied from the members.
-                let of_members =
-                    crate::laws::members(&self.world).map(|it| it.1.has_other_ca).min();
+                let of_members = crate::laws::members(&self.world)
+                    .filter(|it| it.1.process.is_some())
+                    .map(|it| it.1.has_other_ca)
+                    .min();
                 let host = self.world.host(host);
                 host.set_up(self.file.minor);
-                host.has_other_ca |= of_members == Some(true);
+                host.has_other_ca = of_members.unwrap_or(host.has_other_ca);
             }
             Chore::PutCaBack(host) => self.world.host(host).has_other_ca = false,
             Chore::StopForGood(host) => {

@@ -115,7 +115,11 @@ impl Life {
             // No record shows the age of a certificate, or the binary on a host.
             let is_as_provided =
                 !host.has_due_certificate(self.world.now) && host.installed == process.minor;
+            // An interrupted start leaves the values that it changes unknown.
+            let last = self.world.last_apply().unwrap_or_default();
+            let values = last["settings"]["members"][member.id.to_string()].as_object();
             process.settings.client_urls == stored.client_urls
+                && values.into_iter().flatten().all(|(_, value)| !value.is_null())
                 && (is_as_provided || !(self.site.provisions || self.site.installs()))
                 && [QUOTA, HEARTBEAT].into_iter().all(|name| {
                     let recorded = self.world.recorded(name).get(&member.id).copied();

@@ -45,25 +45,17 @@ impl Life {
         let mut ending = ending(&twin.world);
         // After a pause, the steps that are left may turn out to have nothing to do.
         ending.retain(|subject, _| output.is_complete || *subject != ON_RECORD);
+        // The operator repeats the names for `--lost`, whatever the disks show by then.
+        let mut command = command.clone();
+        if let (Command::Recover(flags), Some(plan)) = (&mut command, &plan) {
+            flags.lost = plan.confirm_lost.iter().map(ToString::to_string).collect();
+        }
         (output.exit == Some(Exit::Done) && output.has_acted).then(|| Uninterrupted {
-            command: command.clone(),
+            command,
             change_id: change_id.map(str::to_owned),
             earlier_plans: self.judge.plan_ids.len(),
             ending,
         })
-    }
-
-    /// Whether the law of interruptions is checked for the next command.
-    pub(super) fn repeats_next_command(&self) -> bool {
-        let world = &self.world;
-        let has_defect = |host: &Host| {
-            host.gives_no_hash || host.only_minor.is_some() || !host.defects.is_empty()
-        };
-        let is_sound = world.is_healthy()
-            && world.takes_writes()
-            && self.unfinished.is_none()
-            && !world.hosts.values().any(has_defect);
-        is_sound || !self.repeats_only_if_sound
     }
 
     /// Repeats an interrupted command in a copy of this life, under the id of its first plan. `again` interrupts the first
@@ -90,7 +82,10 @@ impl Life {
         }
 
         let last = ending(&copy.world);
-        let differs = first.ending.iter().find(|(subject, it)| last[*subject] != **it);
+        // This machine's note of a run may outlast the record that finishes it, and no longer counts then.
+        let is_recorded = copy.has_finished(first);
+        let mut compared = first.ending.iter().filter(|it| !is_recorded || *it.0 != ON_RECORD);
+        let differs = compared.find(|(subject, it)| last[*subject] != **it);
         let how = match differs {
             _ if exit != Some(Exit::Done) => Some("fails".to_owned()),
             Some((subject, expected)) => {

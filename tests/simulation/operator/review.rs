@@ -137,12 +137,17 @@ impl Life {
             return;
         };
         let scene = Scene::new(self.world.clone(), self.judge.clone(), &self.site, None);
-        let is_refused = scene.play(Box::pin(async {
-            let Ok((rest, ..)) = self.plan(&flags, false, &scene).await else { return false };
-            check_is_expected(&rest, id, &self.client(&rest.topology, &scene)).await.is_err()
+        let refused = scene.play(Box::pin(async {
+            let (rest, ..) = self.plan(&flags, false, &scene).await.ok()?;
+            let why =
+                check_is_expected(&rest, id, &self.client(&rest.topology, &scene)).await.err()?;
+            Some(format!("  the rest:\n{}\n    {why}", Output::default().describe(Some(&rest))))
         }));
+        if let Some(Some(rest)) = &refused {
+            self.tell(|| rest.clone());
+        }
         self.judge.require(
-            is_refused == Some(false),
+            matches!(refused, Some(None)),
             Law::ThereIsAWayOut,
             "`--expect` refuses the rest of its change",
         );

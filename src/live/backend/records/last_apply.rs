@@ -14,7 +14,7 @@ use crate::model::record::intent::LAST_APPLY_KEY;
 use crate::model::record::last_change::{ApplyOutcome, CiRun};
 use crate::model::record::stored::{self, apply_in};
 
-pub(crate) use noted_starts::{begun, forget_begun, has_noted_starts, note_begun, note_start};
+pub(crate) use noted_starts::{forget_begun, has_noted_starts, note_begun, note_start};
 
 /// Where a record has been written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -64,8 +64,12 @@ pub(crate) async fn read_with_intent(
     live: &Observation,
 ) -> Result<Record, Finding> {
     let mut record = read(etcd, live).await;
-    if record.intent.is_none() && live.leader.is_some() {
-        record.intent = begun(etcd, live, record.apply.as_ref());
+    match noted_starts::begun(etcd, live, &record).filter(|_| live.leader.is_some()) {
+        Some(noted) if record.intent.is_some() && noted.only_ends_outage() => {
+            record.starts_in_outage = Some(noted);
+        }
+        Some(noted) => record.intent = Some(noted),
+        None => {}
     }
     if let Some(UnreadKeys::Failed(why) | UnreadKeys::Denied(why)) = &record.unread
         && live.last_apply.as_ref().is_some_and(|last| !last.finished)
@@ -114,8 +118,18 @@ pub(crate) fn of_apply(
     }
 }
 
-/// Replaces the record.
+/// Replaces the record with that of another apply, or of the same one later.
 pub(crate) async fn write(
+    etcd: &impl Etcd,
+    live: &Observation,
+    record: Record,
+) -> Result<RecordDestination, Finding> {
+    let destination = put(etcd, live, record).await?;
+    forget_begun(etcd, live);
+    Ok(destination)
+}
+
+async fn put(
     etcd: &impl Etcd,
     live: &Observation,
     record: Record,
@@ -155,7 +169,7 @@ pub(crate) async fn update(
         return Err(refusal);
     }
     edit(&mut record);
-    Box::pin(write(etcd, live, record)).await
+    Box::pin(put(etcd, live, record)).await
 }
 
 /// The error is etcd's message.

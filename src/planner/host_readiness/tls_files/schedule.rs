@@ -51,6 +51,15 @@ impl Schedule<'_> {
             // The old member may have run there when the plan was shown.
             writes.extend(all.filter(|write| self.has_shown_path(write) || is_vital(hosts, write)));
         }
+        // The key is needed anyway then, and a successor must have the names that the others get.
+        if writes.iter().any(|write| write.certificate().is_some()) {
+            let is_for_successor = |write: &mut TlsWrite| {
+                write.reason() == Some(ReasonToIssue::LacksName)
+                    && plan.steps_of(&write.member).any(|step| plan.starts_without_data(step))
+                    && self.was_shown(write)
+            };
+            writes.extend(left_out.extract_if(.., is_for_successor));
+        }
         // A removal needs no CA's key, unless the cluster cannot do without that member.
         if plan.purpose() == PlanPurpose::Renewal {
             let all = cluster.leaving.iter().flat_map(|member| cluster.certificate_writes(member));
@@ -65,7 +74,11 @@ impl Schedule<'_> {
         let is_started = plan.steps_of(&write.member).any(|step| step.op().starts());
         let replaces_expired_ca = write.sides.iter().any(|side| member.trusts_only_expired(*side))
             && (plan.purpose() == PlanPurpose::Renewal || is_started);
-        if write.repairs() || replaces_expired_ca {
+        // A member that runs without TLS so far may have the expired CA in its file.
+        let renews_unloaded_ca = plan.purpose() == PlanPurpose::Renewal
+            && write.authorities().is_some_and(|it| !it.renews.is_empty())
+            && write.sides.iter().all(|side| member.present_port(*side).trust().is_none());
+        if write.repairs() || replaces_expired_ca || renews_unloaded_ca {
             return true;
         }
         if self.is_beyond_review(write) && !(is_started && is_vital(hosts, write)) {
@@ -108,6 +121,7 @@ impl Schedule<'_> {
     pub(super) fn is_whole(self) -> bool {
         let base = &self.plan.base;
         self.plan.purpose() != PlanPurpose::Renewal
+            && self.plan.file_of_recovery.is_none()
             && base.leader.is_some()
             && base.members.iter().all(|it| it.health == Health::Healthy)
             && self.are_all_read()
@@ -182,7 +196,10 @@ fn is_absent(hosts: &MemberSites, write: &TlsWrite) -> bool {
 }
 
 pub(super) fn is_repair(plan: &Plan) -> bool {
-    plan.is_recovery() || plan.purpose() == PlanPurpose::Renewal || plan.repairs_a_member()
+    plan.is_recovery()
+        || plan.file_of_recovery.is_some()
+        || plan.purpose() == PlanPurpose::Renewal
+        || plan.repairs_a_member()
 }
 
 /// Reports the files that a plan leaves as they are. That refuses a plan which would do nothing else, unless only time

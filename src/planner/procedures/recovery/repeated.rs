@@ -4,9 +4,11 @@
 //! A saved plan restores only once, because it names the cluster that it creates. A command line names none. So it only
 //! finishes a cluster that has a quorum, and restores a backup only over the cluster that the backup was taken from.
 
+use std::collections::BTreeSet;
+
 use crate::base::finding::{Code, Finding, Severity};
 use crate::base::help::{Hint, HintCommand, HintFlag, HintPremise, HintSubcommand, HintTask};
-use crate::model::cluster::member::{MemberId, Role};
+use crate::model::cluster::member::{MemberId, Name, Role};
 use crate::model::cluster::observation::Observation;
 use crate::model::cluster::op::Op;
 use crate::model::cluster::survey::{DiskState, Survey};
@@ -15,21 +17,24 @@ use crate::model::evidence::remains::RecoveryEvidence;
 use crate::model::record::intent::{BegunRecovery, Intent};
 use crate::model::topology::{MemberSpec, TopologyFile};
 use crate::plan::Plan;
-use crate::plan::diff::{Change, ChangeKind};
+use crate::plan::diff::{Change, ChangeKind, Requests};
 use crate::planner::draft::PlanDraft;
 use crate::planner::procedures::api_servers;
 use crate::planner::procedures::recovery::restore::leave_out;
+use crate::planner::request::ChangeRequest;
 
 /// A cluster that has a quorum, and so needs at most the members that its recovery has yet to add.
 pub(crate) struct RecoveredCluster {
     /// The file as the recovery reads it: without the ids of the lost cluster, and the entries that cannot join now.
     pub file: TopologyFile,
-    /// A warning for each of those entries.
+    /// The digest of the file as the review of the recovery has it.
+    reviewed: String,
+    /// A warning for each entry that cannot join.
     left_out: Vec<Finding>,
     /// The unfinished recovery that the cluster has on record.
     pub begun: Option<BegunRecovery>,
-    /// Whether an unfinished recovery only starts the members on their own data.
-    only_starts: bool,
+    /// If an unfinished recovery only starts the members on their own data: those that are still down.
+    left_to_start: BTreeSet<Name>,
 }
 
 impl RecoveredCluster {
@@ -47,8 +52,14 @@ impl RecoveredCluster {
             return None;
         }
 
+        let reviewed = file.without_ids().file_digest(file.extras_digest().as_deref());
         let mut file = file.clone();
         if let Some(begun) = &begun {
+            // A recovery takes no backup and changes no minor version, and neither does its rest.
+            file.policy.backup_dir = None;
+            file.cluster
+                .version
+                .take_if(|wanted| live.version.is_some_and(|it| it.minor != wanted.minor));
             if file.cluster.id == Some(begun.old_cluster) {
                 file.cluster.id = Some(live.cluster_id);
             }
@@ -56,6 +67,10 @@ impl RecoveredCluster {
                 entry.id.take_if(|id| {
                     begun.old_members.iter().any(|old| old.id == *id) && live.member(*id).is_none()
                 });
+                // The first member of a recovered cluster votes, even if the file wants a learner.
+                if live.voters().any(|voter| voter.peer_urls.shares_any(&entry.peer_urls)) {
+                    entry.role = Role::Voter;
+                }
             }
         }
 
@@ -64,12 +79,20 @@ impl RecoveredCluster {
         };
         let left_out = leave_out(&mut file, &remains.hosts, is_member);
         let left_out = left_out.into_iter().map(|(_, warning)| warning).collect();
-        Some(Self {
-            file,
-            left_out,
-            begun,
-            only_starts: intent.is_some_and(Intent::only_ends_outage),
-        })
+        let starts = intent.into_iter().filter(|it| it.only_ends_outage()).flat_map(|intent| {
+            let starts = intent.steps.iter().filter(|step| step.op().starts());
+            starts.map(|step| intent.with_member(step, live))
+        });
+        let down = starts.filter(|step| step.now.is_some_and(|it| !it.health.serves()));
+        let left_to_start = down.map(|step| step.action.member.clone()).collect();
+        Some(Self { file, reviewed, left_out, begun, left_to_start })
+    }
+
+    /// Returns the flags of the ordinary plan that finishes the recovery.
+    pub(crate) fn flags(&self) -> ChangeRequest {
+        let members = Requests { restart: self.left_to_start.clone(), ..Requests::default() };
+        let file_of_recovery = self.begun.is_some().then(|| self.reviewed.clone());
+        ChangeRequest { members, file_of_recovery, ..ChangeRequest::default() }
     }
 
     /// Lets the ordinary plan start the API servers that the recovery has stopped, even if it has not read the hosts.
@@ -90,13 +113,12 @@ impl RecoveredCluster {
         let is_voter = |change: &Change| plan.live(change).is_some_and(|it| it.role == Role::Voter);
         let adds_members = plan.has_step(|op| matches!(op, Op::AddLearner { .. } | Op::Promote));
         let is_finishing = adds_members || self.begun.is_some();
-        let is_left_to_start = |change: &Change| {
-            self.only_starts && plan.live(change).is_some_and(|it| !it.health.serves())
-        };
         // The corrected file may have other settings for the members that run, or another host for a learner.
         let is_foreign = |change: &&Change| match change.kind {
             ChangeKind::Keep | ChangeKind::Add => false,
-            ChangeKind::Restart => self.begun.is_none() && !is_left_to_start(change),
+            ChangeKind::Restart => {
+                self.begun.is_none() && !self.left_to_start.contains(&change.member)
+            }
             _ => !is_finishing || is_voter(change),
         };
         let foreign = plan.changes.iter().filter(is_foreign);
@@ -170,11 +192,13 @@ pub(crate) fn check_backup(remains: &RecoveryEvidence) -> Result<(), Finding> {
         .help(HintPremise::Goal.say(again).asks(HintTask::SaveRecovery).changes_flags()))
 }
 
-/// The members that answer or have their data in place. If there are none, those whose data a restore has renamed.
+/// The members that answer or have their data in place, and those of the same cluster whose data a restore has renamed.
 fn current_members(survey: &Survey) -> Vec<MemberId> {
     let (renamed, in_place): (Vec<_>, Vec<_>) =
         survey.disks().partition(|disk| disk.state == DiskState::PutAside);
     let live = survey.live.iter().flat_map(|live| &live.members).map(|member| member.id);
-    let current: Vec<_> = in_place.iter().map(|disk| disk.member).chain(live).collect();
-    if current.is_empty() { renamed.iter().map(|disk| disk.member).collect() } else { current }
+    let clusters = in_place.iter().map(|disk| disk.cluster);
+    let clusters: Vec<_> = clusters.chain(survey.live.iter().map(|it| it.cluster_id)).collect();
+    let alike = renamed.iter().filter(|disk| clusters.iter().all(|id| *id == disk.cluster));
+    in_place.iter().chain(alike).map(|disk| disk.member).chain(live).collect()
 }

@@ -30,22 +30,19 @@ pub(crate) fn note_begun(
     deferred::add(etcd, live, BEGUN, stored::print(record, live), None)
 }
 
-/// Returns that intent, unless the cluster has recorded an apply since. `last` is the one that it has.
-pub(crate) fn begun(
-    etcd: &impl Etcd,
-    live: &Observation,
-    last: Option<&LastApply>,
-) -> Option<Intent> {
+/// Returns that intent, unless the cluster's `record` is newer.
+pub(super) fn begun(etcd: &impl Etcd, live: &Observation, record: &Record) -> Option<Intent> {
     let deferred = DeferredWrites::load(etcd, live);
     let noted = stored::parse(deferred.last_value(BEGUN)?.as_bytes(), live).ok()?;
     let (intent, index) = (noted.intent?, noted.apply?.raft_index);
-    // A restored record has an index of the old log. But no member joins a new cluster before the apply is recorded.
-    let is_newest = if intent.steps.iter().any(|step| step.op().changes_members()) {
-        live.members.len() == 1
+    let is_newer = record.apply.iter().all(|last| last.raft_index <= index);
+    let counts = if intent.steps.iter().any(|step| step.op().changes_members()) {
+        // A restored record has an index of the old log. But no member joins a new cluster before the apply is recorded.
+        live.members.len() == 1 && (is_newer || record.unfinished(live).is_none())
     } else {
-        last.is_none_or(|last| last.raft_index <= index)
+        is_newer
     };
-    is_newest.then_some(intent)
+    counts.then_some(intent)
 }
 
 pub(crate) fn forget_begun(etcd: &impl Etcd, live: &Observation) {
@@ -99,7 +96,7 @@ pub(super) fn merge(record: &mut SettingsRecord, starts: &SettingsRecord) {
 }
 
 pub(super) fn forget(etcd: &impl Etcd, live: &Observation) {
-    for key in [STARTS, START_ORIGINALS, BEGUN] {
+    for key in [STARTS, START_ORIGINALS] {
         deferred::remove(etcd, live, key);
     }
 }
