@@ -364,7 +364,8 @@ impl ClusterAfterApply {
             self.findings.push(Code::RunningVersionDiffers.warning(message).help(
                 HintTask::Apply.say("apply the file again, which restarts it with that version"),
             ));
-            if runs.without_patch() != wanted.without_patch() {
+            // A recovery succeeds with any version, and so does its rest.
+            if runs.without_patch() != wanted.without_patch() && plan.file_of_recovery.is_none() {
                 self.shortfall = Some(Shortfall::OtherVersion);
             }
         }

@@ -90,6 +90,15 @@ pub struct SessionFlags {
     pub ci: Option<CiRun>,
 }
 
+impl SessionFlags {
+    /// Whether this apply shares the success of the unfinished one. Starts in an outage do not excuse a member that is
+    /// down to a command that asks for more than they did.
+    pub(super) fn shares_success_of(&self, earlier: &Intent) -> bool {
+        let names = earlier.restart.as_ref().zip(self.members.as_ref());
+        !earlier.only_ends_outage() || names.is_none_or(|(then, now)| *then == now.restart)
+    }
+}
+
 /// How a run has ended.
 #[derive(Debug)]
 pub struct RunEnd {
@@ -182,7 +191,7 @@ pub async fn run_session<B: Backend>(
 
     let tracked = session.auxiliary.changed.tracked.into_iter();
     let processes = tracked.map(|(id, member)| (id, member.process)).collect();
-    let begun = session.record.begun.map(Box::new);
+    let begun = session.record.begun.filter(|it| flags.shares_success_of(it)).map(Box::new);
     RunEnd { result, found, begun, has_acted: session.history.has_acted, aftermath, processes }
 }
 

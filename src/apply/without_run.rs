@@ -64,7 +64,7 @@ pub(super) async fn end_without_run(
     }
 
     let is_change = matches!(task, Some(PlanTask::Change(_)));
-    let record = &match Box::pin(record_if_healthy(plan, is_change, &**cluster)).await {
+    let record = &match Box::pin(record_if_healthy(plan, is_change, flags, &**cluster)).await {
         Ok(record) => record,
         Err(why) => {
             why.into_iter().for_each(say);
@@ -170,13 +170,14 @@ pub(super) async fn end_without_run(
 async fn record_if_healthy(
     plan: &Plan,
     is_change: bool,
+    flags: &SessionFlags,
     cluster: &impl Etcd,
 ) -> Result<Record, Option<Text>> {
     let record =
         last_apply::read_with_intent(cluster, &plan.base).await.map_err(|it| it.message)?;
 
     let live = &plan.base;
-    if !is_healthy(plan, record.unfinished(live), live) {
+    if !is_healthy(plan, record.unfinished(live).filter(|it| flags.shares_success_of(it)), live) {
         return Err(None);
     }
     if is_change && let Some(rejection) = find_rejected_write(&record, live, cluster).await {

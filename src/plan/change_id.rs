@@ -54,12 +54,27 @@ impl Plan {
 
     /// Returns the reviewed changes of an unfinished apply that this plan merely continues.
     pub(crate) fn continued_scopes(&self, earlier: &Intent) -> Vec<ReviewedScope> {
-        let own = self.scope();
+        let own = self.scope_after(earlier);
         let in_recovery = earlier.recovery().map(|it| self.scope_in_recovery(Some(it.old_cluster)));
         let covers = |begun: &&ReviewedScope| {
             in_recovery.iter().chain([&own]).any(|rest| earlier.covers(begun, rest))
         };
         earlier.scopes.iter().filter(covers).cloned().collect()
+    }
+
+    /// Returns the scope without the settings of the members that an unfinished apply has added. Its review has them
+    /// join with whatever the file says.
+    fn scope_after(&self, earlier: &Intent) -> ReviewedScope {
+        let mut scope = self.scope();
+        for start in self.steps.iter().filter(|step| step.op().starts()) {
+            let Some(member) = start.member_id.and_then(|id| self.member(id)) else { continue };
+            if member.role == Role::Learner && earlier.base.member(member.id).is_none() {
+                let own = self.effects_of_start(start);
+                scope.effects.retain(|effect| !own.contains(effect));
+                scope.old_values.0.remove(&member.id);
+            }
+        }
+        scope
     }
 
     /// Returns the scope as the review of the recovery that this plan finishes has it. That was for the `lost` cluster,
@@ -192,11 +207,9 @@ impl Plan {
     }
 
     /// Returns the changed settings of a step that the id covers. A recovery has none, because its id must not depend
-    /// on whether the record happens to be readable during the outage. Neither has the rest of a join.
+    /// on whether the record happens to be readable during the outage.
     fn reviewed_settings(&self, step: &Step) -> Vec<ChangedSetting> {
-        let continued = self.requires.continues.as_ref();
-        let is_its_rest =
-            continued.is_some_and(|it| it.only_starts || self.is_first_start_of_learner(step));
+        let is_its_rest = self.requires.continues.as_ref().is_some_and(|it| it.only_starts);
         if self.is_recovery() || is_its_rest { Vec::new() } else { self.changed_settings(step) }
     }
 

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use crate::base::json;
 use crate::model::cluster::member::{Health, MemberId};
 use crate::model::cluster::observation::{LiveMember, Observation};
+use crate::model::cluster::op::Op;
 use crate::model::record::intent::Until;
 use crate::model::record::pending::{BegunMove, CleanUp};
 use crate::model::record::reviewed_scope::ReviewedScope;
@@ -78,10 +79,12 @@ impl Plan {
 
     /// Returns how many of the plan's steps an earlier `--until` has allowed.
     pub(crate) fn steps_within(&self, until: &Until) -> usize {
-        let is_allowed = |step: &&Step| effect(step).is_none_or(|it| until.effects.contains(&it));
-        // Leadership moves only for the step after it.
-        let allowed = self.steps.iter().take_while(is_allowed).filter(|it| effect(it).is_some());
-        allowed.last().map_or(0, |step| step.position)
+        let is_allowed = |step: &&Step| effect(step).is_some_and(|it| until.effects.contains(&it));
+        // Leadership moves only for the step after it. The rest of a recovery may begin with a backup.
+        let prepares =
+            |step: &&Step| matches!(step.op(), Op::MoveLeader { .. } | Op::Backup { .. });
+        let reached = self.steps.iter().take_while(|step| is_allowed(step) || prepares(step));
+        reached.filter(is_allowed).last().map_or(0, |step| step.position)
     }
 
     /// Returns a member as it was when the plan was made, or before its removal if the plan cleans up after it.

@@ -23,6 +23,7 @@ use crate::planner::inputs::Planner;
 use crate::planner::open_change::OpenChange;
 use crate::planner::progress::done::compare_processes;
 use crate::planner::progress::still_pending::{behind_alarm, still_pending};
+use crate::planner::request::ChangeRequest;
 use crate::planner::situation::Situation;
 
 pub(super) use notices::{add_notices, at_start_of};
@@ -41,8 +42,8 @@ pub(super) fn open_change(planner: Planner<'_>) -> OpenChange {
         open.has_steps_left = !remaining.is_empty();
         open.only_starts = intent.only_ends_outage();
         let is_backup = |op: &Op| matches!(op, Op::Backup { .. });
-        // A bootstrap and a recovery begin without a leader, and take no backup.
-        open.has_backup = (intent.base.leader.is_none()
+        // A new cluster has nothing to save.
+        open.has_backup = (intent.founder().is_some()
             || intent.steps.iter().any(|it| is_backup(it.op())))
             && !remaining.iter().any(|it| is_backup(it.action.op()));
 
@@ -178,6 +179,18 @@ pub(super) fn reviewed_restarts(planner: Planner<'_>) -> Option<BTreeSet<Name>> 
     planner.open.filter(|open| open.is_continued)?;
     planner.situation.change()?;
     planner.recording.evidence.intent.as_ref().map(Intent::restarts)
+}
+
+/// Returns the members that are not restarted for their version alone. A recovery restarts none for that.
+pub(super) fn keep_version(
+    planner: Planner<'_>,
+    asked: &ChangeRequest,
+    keeps_to_review: bool,
+) -> BTreeSet<MemberId> {
+    if asked.file_of_recovery.is_some() {
+        return planner.recording.live.members.iter().map(|member| member.id).collect();
+    }
+    planner.open.filter(|_| keeps_to_review).map_or_default(|it| it.joined_with_old_version.clone())
 }
 
 /// Returns the installs that a restart is to prove. A plan that `keeps_to_review` restarts no further member for that.

@@ -59,7 +59,7 @@ pub struct ChangeRequest {
     pub bootstrap: bool,
     /// Whether a flag asks to restart the members whose settings differ from the file: `--refresh`.
     pub corrects_drift: bool,
-    /// If the flags of a recovery ask only for its rest: the digest of the file as its review has it.
+    /// If the flags of a recovery ask only for its rest, with the file that was reviewed: its digest.
     pub file_of_recovery: Option<String>,
 }
 

@@ -162,8 +162,7 @@ impl Planner<'_> {
         others.extend(self.restarts_for_files(draft, asked, scope));
         let closed = OpenChange::default();
         let pending = &self.open.unwrap_or(&closed).pending;
-        let keep_version =
-            &self.open.filter(|_| scope.keeps_to_review).unwrap_or(&closed).joined_with_old_version;
+        let keep_version = &continuation::keep_version(self, asked, scope.keeps_to_review);
         let restarts = ImplicitRestarts {
             drifted: &drifted,
             untried,

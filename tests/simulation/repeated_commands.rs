@@ -182,3 +182,56 @@ fn the_rest_of_a_restore_that_leaves_out_a_member_passes_under_its_id() {
     life.expected_id = Some(id.unwrap().to_owned());
     assert_eq!(life.try_out(whole).exit, Some(Exit::Done));
 }
+
+#[test]
+fn interrupted_starts_in_an_outage_lift_no_guard_of_the_next_apply() {
+    let starts = "apply --restart all ! ctrl-c-twice after job 2";
+    for (site, lines, shown) in [
+        (
+            "driver=process policy=backup hooks=install",
+            format!("file m1 m2 m3 version=3.7\n{starts}"),
+            "plan: backup",
+        ),
+        (
+            "driver=process",
+            format!("file m1 m2 m3 m4 m5 version=3.6\n{starts}\nno-hash 1\nno-hash 2"),
+            "E0339",
+        ),
+        (
+            "driver=process",
+            "apply --restart m3 ! ctrl-c-twice after job 1".to_owned(),
+            "exit code 3",
+        ),
+    ] {
+        let printed = last_output(&format!(
+            "cluster m1 m2 m3 version=3.6 {site}\ncrash 2\ncrash 3\n{lines}\napply"
+        ));
+        assert!(printed.contains(shown), "{printed}");
+    }
+}
+
+#[test]
+fn the_note_of_a_killed_restore_hides_no_later_change() {
+    let story = "cluster m1 version=3.6 driver=process\n\
+                 apply --restart m1 --allow-outage\n\
+                 backup\n\
+                 recover --at-once --backup --allow-outage ! kill after job 4\n\
+                 file m1 m2 m3 version=3.6\n\
+                 apply\n\
+                 apply --restart all --until 1\n\
+                 plan";
+    let story: Story = story.parse().unwrap();
+    let mut life = Life::new(&story);
+    let mut noted = None;
+    for (number, line) in story.lines.iter().enumerate() {
+        // Another machine runs the commands between the restore and the plan.
+        match number {
+            3 => noted = Some(std::mem::take(&mut life.world.deferred)),
+            6 => life.world.deferred = noted.take().unwrap(),
+            _ => {}
+        }
+        life.live(line);
+    }
+    assert!(life.world.deferred.values().any(|file| file.contains("etcdplan/begun")));
+    assert!(life.last.unwrap().1.warns_with("W0423"));
+}

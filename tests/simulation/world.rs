@@ -425,13 +425,11 @@ impl World {
             .iter()
             .filter_map(|entry| self.hosts.get(&host_number(entry.peer_urls.first_host())));
         if hosts.all(|host| host.data.is_none()) {
-            // The plan has seen the binaries that an interrupted run has installed.
+            // The plan installs etcd by the binaries that it has seen.
             let installed: Vec<_> = self.hosts.values().map(|host| host.installed).collect();
             self.erase();
-            for (host, minor) in
-                self.hosts.values_mut().zip(installed).filter(|it| it.0.has_got_binary)
-            {
-                host.installed = minor;
+            if topology.install.is_some() {
+                self.hosts.values_mut().zip(installed).for_each(|(host, it)| host.installed = it);
             }
         }
     }

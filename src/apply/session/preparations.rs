@@ -94,8 +94,9 @@ impl<B: Backend, O: Operator + Send> ApplySession<'_, B, O> {
         let observation = &self.progress.last_observation;
         let verified = self.etcd.verify(observation).await;
         self.operator.show(Event::Output(&verified.verdict(observation).into()));
-        let before = self.record.begun.as_ref().map_or(&self.plan.base, |it| &it.base).standing();
-        let before = Some(before).filter(|it| it.healthy > 1 && self.record.recovery.is_none());
+        let before = self.record.begun.as_ref().map_or(&self.plan.base, |it| &it.base);
+        let has_sources = before.members.len() > 1 && self.plan.file_of_recovery.is_none();
+        let before = has_sources.then(|| before.standing());
         self.auxiliary.prepared.record_hashes(self.plan, before, &verified, observation)?;
         self.keep_comparison(verified.comparison);
         Ok(())

@@ -165,7 +165,9 @@ impl Judge {
             );
             let has_version =
                 plan.topology.cluster.version.is_some_and(|version| version.minor == process.minor);
-            done(has_version, "a member runs a different version");
+            let ends_recovery =
+                output.mentions("it finishes the recovery") && output.warns_with("W0427");
+            done(has_version || ends_recovery, "a member runs a different version");
             let is_restarted = plan
                 .steps
                 .iter()

@@ -27,8 +27,8 @@ use crate::planner::request::ChangeRequest;
 pub(crate) struct RecoveredCluster {
     /// The file as the recovery reads it: without the ids of the lost cluster, and the entries that cannot join now.
     pub file: TopologyFile,
-    /// The digest of the file as the review of the recovery has it.
-    reviewed: String,
+    /// The digest of the file, if the unfinished recovery was reviewed with it.
+    reviewed: Option<String>,
     /// A warning for each entry that cannot join.
     left_out: Vec<Finding>,
     /// The unfinished recovery that the cluster has on record.
@@ -52,14 +52,11 @@ impl RecoveredCluster {
             return None;
         }
 
-        let reviewed = file.without_ids().file_digest(file.extras_digest().as_deref());
+        let digest = file.without_ids().file_digest(file.extras_digest().as_deref());
+        let mut scopes = intent.iter().flat_map(|intent| &intent.scopes);
+        let reviewed = (begun.is_some() && scopes.any(|it| it.file == digest)).then_some(digest);
         let mut file = file.clone();
         if let Some(begun) = &begun {
-            // A recovery takes no backup and changes no minor version, and neither does its rest.
-            file.policy.backup_dir = None;
-            file.cluster
-                .version
-                .take_if(|wanted| live.version.is_some_and(|it| it.minor != wanted.minor));
             if file.cluster.id == Some(begun.old_cluster) {
                 file.cluster.id = Some(live.cluster_id);
             }
@@ -91,8 +88,11 @@ impl RecoveredCluster {
     /// Returns the flags of the ordinary plan that finishes the recovery.
     pub(crate) fn flags(&self) -> ChangeRequest {
         let members = Requests { restart: self.left_to_start.clone(), ..Requests::default() };
-        let file_of_recovery = self.begun.is_some().then(|| self.reviewed.clone());
-        ChangeRequest { members, file_of_recovery, ..ChangeRequest::default() }
+        ChangeRequest {
+            members,
+            file_of_recovery: self.reviewed.clone(),
+            ..ChangeRequest::default()
+        }
     }
 
     /// Lets the ordinary plan start the API servers that the recovery has stopped, even if it has not read the hosts.

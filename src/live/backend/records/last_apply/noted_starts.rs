@@ -36,11 +36,14 @@ pub(super) fn begun(etcd: &impl Etcd, live: &Observation, record: &Record) -> Op
     let noted = stored::parse(deferred.last_value(BEGUN)?.as_bytes(), live).ok()?;
     let (intent, index) = (noted.intent?, noted.apply?.raft_index);
     let is_newer = record.apply.iter().all(|last| last.raft_index <= index);
-    let counts = if intent.steps.iter().any(|step| step.op().changes_members()) {
-        // A restored record has an index of the old log. But no member joins a new cluster before the apply is recorded.
-        live.members.len() == 1 && (is_newer || record.unfinished(live).is_none())
+    let joins = intent.steps.iter().any(|step| step.op().changes_members());
+    // No member joins a new cluster before the apply is recorded.
+    let is_alone = live.members.len() == 1;
+    let counts = if intent.base.cluster_id == live.cluster_id {
+        is_newer && (is_alone || !joins)
     } else {
-        is_newer
+        // After a restore, the note has an index of the old log, and so may the record.
+        is_alone && record.unfinished(live).is_none() && (is_newer || joins)
     };
     counts.then_some(intent)
 }
