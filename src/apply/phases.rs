@@ -159,8 +159,8 @@ pub async fn apply<D: Desk>(
     let Some((mut backend, operator)) = desk.begin_run(plan, cluster, hosts)? else {
         return Ok(Applied::OnlyChecked);
     };
-    if flags.expected_id.as_deref().is_some_and(|id| plan.change_id() == Some(id)) {
-        review::note(&**backend.etcd(), plan);
+    if let Some(id) = &flags.expected_id {
+        review::note(&**backend.etcd(), plan, id);
     }
     let end = Box::pin(run_session(plan, checks.options, &flags, &mut backend, operator)).await;
     let has_run_all_steps = end.result.is_ok();

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::{env, fs};
 
+use etcdplan::internal::Exit;
 use strum::IntoEnumIterator as _;
 
 use crate::on_all_cores;
@@ -49,8 +50,12 @@ fn interrupt(first: &[(Accident, Moment)], second: &[(Accident, Moment)]) {
             life.transcript = Some(Vec::new());
             life.live(&Line::Run(command.clone(), Some(mishap)));
             let was_struck = life.judge.was_struck();
+            // A Ctrl-C during the last effect interrupts nothing.
+            let is_done =
+                life.last.iter().any(|(_, it)| it.is_complete && it.exit == Some(Exit::Done));
             at_every_effect(second, |again| {
                 was_struck
+                    && !is_done
                     && life.judge.breach.is_none()
                     && life.check_repetition(&whole, Some(again))
             });

@@ -28,10 +28,16 @@ impl BegunReview {
     }
 }
 
-/// Notes the change of a plan whose run begins. A failure is ignored: the rest then needs a review of its own.
-pub(crate) fn note(etcd: &impl Etcd, plan: &Plan) {
+/// Notes the `expected` change when its run begins. A failure is ignored: the rest then needs a review of its own.
+pub(crate) fn note(etcd: &impl Etcd, plan: &Plan, expected: &str) {
+    let scope = match begun(etcd, plan, expected) {
+        _ if plan.change_id() == Some(expected) => plan.scope(),
+        // A restore that is planned again may create a cluster with another id.
+        Some(earlier) if plan.is_recovery() => earlier.scope,
+        _ => return,
+    };
     let recovered = plan.is_recovery().then(|| plan.final_cluster());
-    let review = json::write(&BegunReview { scope: plan.scope(), recovered });
+    let review = json::write(&BegunReview { scope, recovered });
     let _ = deferred::add(etcd, &Observation::default(), &key_of(plan), review, None);
 }
 
