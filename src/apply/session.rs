@@ -91,8 +91,8 @@ pub struct SessionFlags {
 }
 
 impl SessionFlags {
-    /// Whether this apply shares the success of the unfinished one. Starts in an outage do not excuse a member that is
-    /// down to a command that asks for more than they did.
+    /// Whether this apply may succeed despite the problems that the unfinished one had found. After starts in an outage,
+    /// only a command with the same `--restart` may.
     pub(super) fn shares_success_of(&self, earlier: &Intent) -> bool {
         let names = earlier.restart.as_ref().zip(self.members.as_ref());
         !earlier.only_ends_outage() || names.is_none_or(|(then, now)| *then == now.restart)
